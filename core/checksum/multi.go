@@ -1,9 +1,10 @@
 package checksum
 
 import (
-	"crypto/md5"
 	"fmt"
 	"hash"
+
+	"github.com/aureole-cloud/aureole/core/checksum/md5batch"
 )
 
 // stride is how much of a write goes through one hasher before the next one sees it: small enough that
@@ -13,7 +14,7 @@ const stride = 16 << 10
 // MultiHasher computes MD5 (the ETag) and any set of algorithms over one stream in one pass. It is an
 // io.Writer that never fails. Use Reset to reuse it.
 type MultiHasher struct {
-	md5  hash.Hash // nil when neither the ETag nor the MD5 checksum is asked for
+	md5  *md5batch.Digest // nil when neither the ETag nor the MD5 checksum is asked for
 	algs []Algorithm
 	hs   []hash.Hash
 	n    int64
@@ -23,7 +24,7 @@ type MultiHasher struct {
 func NewMultiHasher(etag bool, algs ...Algorithm) *MultiHasher {
 	m := &MultiHasher{}
 	if etag {
-		m.md5 = md5.New()
+		m.md5 = md5batch.New()
 	}
 	for _, a := range algs {
 		m.add(a)
@@ -36,7 +37,7 @@ func (m *MultiHasher) add(a Algorithm) {
 		return
 	}
 	if a == MD5 {
-		m.md5 = md5.New()
+		m.md5 = md5batch.New()
 		return
 	}
 	m.algs = append(m.algs, a)
@@ -75,6 +76,25 @@ func (m *MultiHasher) Write(p []byte) (int, error) {
 		}
 	}
 	return len(p), nil
+}
+
+// Start is like Write, but leaves the MD5 of p in q, to be computed together with those of other streams. The caller must
+// not change p before it has called Wait or written more.
+func (m *MultiHasher) Start(q *md5batch.Queue, p []byte) {
+	m.n += int64(len(p))
+	for _, h := range m.hs {
+		h.Write(p)
+	}
+	if m.md5 != nil {
+		m.md5.Start(q, p)
+	}
+}
+
+// Wait returns when the data of Start is hashed. m may be nil.
+func (m *MultiHasher) Wait() {
+	if m != nil && m.md5 != nil {
+		m.md5.Wait()
+	}
 }
 
 // Size is the number of bytes written.

@@ -182,6 +182,7 @@ func ingestInline(src *bodySource, in *storedBody, h *checksum.MultiHasher) erro
 func (s *Service) ingestBlobs(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
 	buf := s.bodies.buffer(src.size)
 	defer s.bodies.put(buf)
+	defer h.Wait()
 	var behind asyncCommit
 	for left := src.size; left > 0; {
 		size := min(left, s.cfg.BlobSize)
@@ -241,20 +242,23 @@ func (s *Service) writeBlob(ctx context.Context, body io.Reader, size int64, pl 
 	if err != nil {
 		return nil, err
 	}
-	spareCore := s.bodies.uploads.Load() < int64(runtime.GOMAXPROCS(0))
-	if err := copyHashed(w, body, size, h, buf, spareCore); err != nil {
+	if err := s.copyHashed(w, body, size, h, buf); err != nil {
 		w.Abort()
 		return nil, err
 	}
 	return w, nil
 }
 
-// copyHashed copies size bytes of a body to w, and to h unless it is nil. MD5 takes as long as all the rest. So for a large
-// body a spare core hashes one half of buf while this goroutine writes it and fills the other half.
-func copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher, buf []byte, spareCore bool) error {
-	overlap, next := spareCore && h != nil && len(buf) == copyLen && size > copyLen, buf
-	if overlap {
-		buf, next = buf[:copyLen/2], buf[copyLen/2:]
+// copyHashed copies size bytes of a body to w, and to h unless it is nil. buf is in use until h.Wait has returned.
+//
+// MD5 takes as long as all the rest. So one half of buf is hashed while this goroutine writes it and fills the other half:
+// by a spare core if there is one, and else together with the data of other uploads.
+func (s *Service) copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher, buf []byte) error {
+	h.Wait()
+	spareCore, next := false, buf
+	if h != nil && size > int64(len(buf)) {
+		spareCore = len(buf) == copyLen && s.bodies.uploads.Load() < int64(runtime.GOMAXPROCS(0))
+		buf, next = buf[:len(buf)/2], buf[len(buf)/2:]
 	}
 	var hashing sync.WaitGroup
 	defer hashing.Wait()
@@ -264,11 +268,11 @@ func copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher
 		if _, err := io.ReadFull(body, p); err != nil {
 			return bodyError(err)
 		}
-		if overlap {
+		if spareCore {
 			hashing.Wait()
 			hashing.Go(func() { h.Write(p) })
 		} else if h != nil {
-			h.Write(p)
+			h.Start(&s.bodies.md5, p)
 		}
 		if _, err := w.Write(p); err != nil {
 			return err

@@ -28,7 +28,7 @@ var layers = map[string][]string{
 	"core/tags":         {"core/errs", "storage/kv", "storage/keys"},
 	"core/controlstore": {"core/errs", "storage/kv", "storage/keys"},
 	"core/audit":        {},
-	"core/checksum":     {},
+	"core/checksum":     {"core/checksum/md5batch"},
 	"core/s3select":     {},
 	"core/compat":       {},
 	"core/sigv4":        {"core/errs"},
@@ -37,7 +37,7 @@ var layers = map[string][]string{
 	"core/iam":          {"core/errs", "core/iam/oidc", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
 	"core/network":      {"core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "core/controlstore", "storage/kv"},
 	"core/kms":          {"core/errs", "core/iam", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
-	"core/object":       {"core/object/...", "core/errs", "core/checksum", "core/compat", "core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref", "storage/blobpool", "storage/keys", "storage/kv", "storage/repair"},
+	"core/object":       {"core/object/...", "core/errs", "core/checksum/...", "core/compat", "core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref", "storage/blobpool", "storage/keys", "storage/kv", "storage/repair"},
 	"core/chunk":        {"core/errs", "storage/keys", "storage/kv"},
 	"core/schedule":     {},
 	"core/compute":      {"core/errs", "core/iam", "core/idempotency", "core/ids", "core/chunk", "core/kms", "core/network", "core/schedule", "core/tags", "storage/keys", "core/controlstore", "storage/kv"},
@@ -46,6 +46,7 @@ var layers = map[string][]string{
 
 	// The pure parts of core/object.
 	"core/object/bucketconfig": {"core/errs", "core/object/storageclass", "core/object/tagging"},
+	"core/checksum/md5batch":   {},
 	"core/object/rows":         {"core/checksum", "core/controlstore", "storage/blobref", "storage/keys", "storage/kv"},
 	"core/object/tagging":      {"core/errs"},
 	"core/object/storageclass": {"core/errs"},
