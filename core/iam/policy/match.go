@@ -112,6 +112,21 @@ func Matches(pat, text string) bool {
 	return false
 }
 
+// literalPrefix returns the length of the plain ASCII text that all patterns begin with. It is 0 if one may have a variable.
+func literalPrefix(patterns []string) (n int) {
+	for i, p := range patterns {
+		if strings.Contains(p, "$") {
+			return 0
+		}
+		end := 0
+		for end < len(p) && (i == 0 || end < n) && p[end] == patterns[0][end] && p[end] != '*' && p[end] != '?' && p[end] < utf8.RuneSelf {
+			end++
+		}
+		n = end
+	}
+	return n
+}
+
 // matchesAction is like Matches, but ignores the case of ASCII letters. It may go back in the text, because the names of
 // actions are short.
 func matchesAction(pat, text string) bool {

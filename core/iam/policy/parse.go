@@ -220,6 +220,9 @@ func (w *wireStatement) build(kind Kind, may Lenience) (*Statement, error) {
 	if s.Resources, s.NotResource, err = pair("Resource", w.Resource, w.NotResource, !may.NoResource && kind != Trust); err != nil {
 		return nil, err
 	}
+	if !s.NotResource {
+		s.literal = literalPrefix(s.Resources)
+	}
 	for _, r := range s.Resources {
 		if r != "*" && !strings.HasPrefix(r, "arn:") && !strings.HasPrefix(r, "*") {
 			return nil, malformed("Policy has invalid resource %q", r)

@@ -71,6 +71,8 @@ type Statement struct {
 	NotResource  bool
 	Conditions   []Condition
 	Start, End   Position // of the braces in the document
+
+	literal int // length of the prefix of Resources[0] that every resource of the statement begins with
 }
 
 // Position is a place in a document. Both numbers begin at 1.
@@ -176,7 +178,7 @@ func (d *Document) Evaluate(r *Request) Decision {
 	out := ImplicitDeny
 	for i := range d.Statements {
 		s := &d.Statements[i]
-		if !s.matches(r, d.Version == Version2012) {
+		if s.literal > 0 && !strings.HasPrefix(r.Resource, s.Resources[0][:s.literal]) || !s.matches(r, d.Version == Version2012) {
 			continue
 		}
 		if s.Effect == Deny {
