@@ -19,6 +19,7 @@ import (
 // One goroutine reads and writes. Close may be called from another.
 type conn struct {
 	net.Conn
+	socket io.ReadWriter // of Conn
 	l      *listener
 	client netip.Addr // the address to which it is counted
 	held   atomic.Int64
@@ -103,7 +104,7 @@ func (c *conn) release() {
 
 func (c *conn) Read(p []byte) (int, error) {
 	for {
-		n, err := c.Conn.Read(p)
+		n, err := c.socket.Read(p)
 		if n > 0 && c.inBody {
 			if c.sinceMove += n; c.sinceMove >= c.l.limits.MinProgress {
 				c.moved()
@@ -140,7 +141,7 @@ func (c *conn) Write(p []byte) (int, error) {
 	}
 	written := 0
 	for {
-		n, err := c.Conn.Write(p[written:])
+		n, err := c.socket.Write(p[written:])
 		written += n
 		c.sent += int64(n)
 		if n == 0 || err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {

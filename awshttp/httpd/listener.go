@@ -49,7 +49,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			delay = min(2*delay, time.Second)
 			continue
 		}
-		c := &conn{Conn: nc, l: l, client: l.clients.client(nc), fitted: !l.plain}
+		c := &conn{Conn: nc, socket: newSocket(nc), l: l, client: l.clients.client(nc), fitted: !l.plain}
 		if l.clients.conns.take(c.client, 1) {
 			l.remember(c)
 			return c, nil
