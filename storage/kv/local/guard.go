@@ -139,6 +139,9 @@ func (g *guard) make(op, name string, call func() (vfs.File, error)) (vfs.File, 
 	if err != nil {
 		return g.openFailed(kind, err)
 	}
+	if op == "create" && strings.HasSuffix(name, ".sst") {
+		f = newTableFile(f)
+	}
 	return &guardFile{File: f, g: g, kind: kind, name: g.PathBase(name)}, nil
 }
 
