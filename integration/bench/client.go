@@ -15,15 +15,16 @@ import (
 
 // client is a persistent connection with its own signer and buffers. It is not safe for concurrent use.
 type client struct {
-	target wire.Target
-	host   string
-	signer *wire.Signer
-	conn   net.Conn
-	br     *bufio.Reader
-	head   []byte
-	buf    []byte
-	req    wire.Request
-	last   time.Time // time of the last response
+	target  wire.Target
+	host    string
+	signer  *wire.Signer
+	conn    net.Conn
+	br      *bufio.Reader
+	head    []byte
+	buf     []byte
+	listing bytes.Buffer
+	req     wire.Request
+	last    time.Time // time of the last response
 
 	discard bool // drop response bodies in the kernel, see discard
 }

@@ -37,12 +37,14 @@ func (e *env) listBucket() string { return e.bucket + "-list" }
 // page requests one page of a listing. It returns the numbers of keys and prefixes, and the token of the next page.
 func (c *client) page(bucket, query string) (keys, prefixes int, next string, err error) {
 	c.reset("GET", "/"+bucket, query).SHA256 = wire.EmptySHA256
-	var body bytes.Buffer
+	body := &c.listing
+	body.Reset()
 	if err := c.want(200, func(b []byte) error { _, err := body.Write(b); return err }); err != nil {
 		return 0, 0, "", err
 	}
 	b := body.Bytes()
-	return bytes.Count(b, []byte("<Key>")), bytes.Count(b, []byte("<CommonPrefixes>")), between(b, "<NextContinuationToken>", "</NextContinuationToken>"), nil
+	// Count start and end tags: a search for text that begins with "<" would stop at every tag.
+	return bytes.Count(b, []byte("Key>")) / 2, bytes.Count(b, []byte("CommonPrefixes>")) / 2, between(b, "<NextContinuationToken>", "</NextContinuationToken>"), nil
 }
 
 func listScenarios() []scenario {
