@@ -58,3 +58,23 @@ func TestManySlowBodies(t *testing.T) {
 	}
 	w.put("bkt", "more", body(1, size))
 }
+
+// Uploads hash each other's buffers. Neither that nor one that breaks off may change the ETag of another.
+func TestETagsOfConcurrentUploads(t *testing.T) {
+	w := newWorld(t, func(c *object.Config) { c.BlobSize = 1200_001 })
+	w.bucket("bucket")
+	var wg sync.WaitGroup
+	for i := range 24 {
+		wg.Go(func() {
+			data := body(i, []int{20_000, 100_000, 300_000, 1300_000}[i%4]+i)
+			short := &object.PutInput{Bucket: "bucket", Key: "short", Body: bytes.NewReader(data), Size: int64(len(data)) + 1}
+			if _, err := w.Put(ctx, alice, short); errs.ReasonOf(err) != object.IncompleteBody {
+				t.Errorf("a short body: %v", err)
+			}
+			if res, err := w.tryPut("bucket", fmt.Sprint(i), data, object.WriteConditions{}); err != nil || res.ETag != etagOf(data) {
+				t.Errorf("%d bytes: %+v, %v; want the ETag %s", len(data), res, err, etagOf(data))
+			}
+		})
+	}
+	wg.Wait()
+}
