@@ -16,6 +16,9 @@ import (
 // clients read.
 const writebackStep = 2 << 20
 
+// writeAlignment lets the kernel keep each write of a large blob in one piece of the page cache instead of a dozen.
+const writeAlignment = 256 << 10
+
 // Writer writes a blob. It must not be used by several goroutines at once.
 //
 // A small blob is buffered in memory and written at once by Commit. So aborting it costs nothing, and a slow client blocks
@@ -156,7 +159,7 @@ func (w *Writer) Write(p []byte) (int, error) {
 		// Leave space for a checksum, so that it is never split.
 		k := min(len(p), blockSize-w.fill, len(w.buf.p)-w.n-crcSize)
 		if k <= 0 {
-			if w.err = w.flush(); w.err != nil {
+			if w.err = w.flush(true); w.err != nil {
 				return total, w.err
 			}
 			continue
@@ -187,9 +190,12 @@ func (w *Writer) endBlock() {
 }
 
 // flush writes the full pages in the buffer to the region of a large blob. It keeps the rest in the buffer, so no page is
-// written twice.
-func (w *Writer) flush() error {
+// written twice. If more will follow, it ends at a multiple of writeAlignment where it can.
+func (w *Writer) flush(more bool) error {
 	m := w.n &^ (pageSize - 1)
+	if over := int((w.off + w.flushed + int64(m)) % writeAlignment); more && over < m {
+		m -= over
+	}
 	if _, err := w.seg.grow.file.WriteAt(w.buf.p[:m], w.off+w.flushed); err != nil {
 		return w.d.writeError("write blob", err)
 	}
@@ -243,12 +249,12 @@ func (w *Writer) finish(ctx context.Context) (*entry, error) {
 	}
 	if w.class == large {
 		if len(w.buf.p)-w.n < trailerSize+pageSize {
-			if err := w.flush(); err != nil {
+			if err := w.flush(false); err != nil {
 				return nil, err
 			}
 		}
 		w.endRegion()
-		if err := w.flush(); err != nil {
+		if err := w.flush(false); err != nil {
 			return nil, err
 		}
 	} else {
