@@ -24,6 +24,11 @@ func measureAll(ctx context.Context, c config, targets []*target) (*table, error
 		defer envs[i].close()
 		t.Targets = append(t.Targets, tg.name)
 	}
+	if c.selected("raw") {
+		if err := rawDisk(c.dir); err != nil {
+			return nil, fmt.Errorf("raw disk: %w", err)
+		}
+	}
 	for _, sc := range scenarios() {
 		if !c.selected(sc.name) {
 			continue
