@@ -243,7 +243,7 @@ func TestDiskAttributes(t *testing.T) {
 	f.names["her"] = f.made(f.eve, "DescribeSnapshots&Owner.1=self", "ownerId")
 	const restore, publish = "CreateVolume&" + inZone + "&SnapshotId=", "ModifyImageAttribute&ImageId={registered}&LaunchPermission.Add.1.Group=all"
 	const fast = "EnableFastSnapshotRestores&AvailabilityZone.1=us-east-1a&SourceSnapshotId.1="
-	me, eve := f.owner, f.eve
+	me, eve, tomorrow := f.owner, f.eve, time.Now().UTC().AddDate(0, 0, 1).Format("2006-01-02T15:04")+":00.000Z"
 	f.steps([]diskStep{
 		{me, "ModifySnapshotAttribute&SnapshotId={snapshot}&OperationType=add&UserId.1={her}", ""},
 		{me, "DescribeSnapshotAttribute&SnapshotId={snapshot}&Attribute=createVolumePermission", "userId={her}"},
@@ -253,6 +253,7 @@ func TestDiskAttributes(t *testing.T) {
 		{eve, restore + "{snapshot}", "InvalidSnapshot.NotFound"},
 		{me, "ModifySnapshotAttribute&SnapshotId={snapshot}" + toAll, ""},
 		{me, "EnableSnapshotBlockPublicAccess&State=block-all-sharing", ""},
+		{me, "GetSnapshotBlockPublicAccessState", "state=block-all-sharing"},
 		{eve, restore + "{snapshot}", "InvalidSnapshot.NotFound"},
 		{me, "ModifySnapshotAttribute&SnapshotId={used}" + toAll, "OperationNotPermitted"},
 		{me, "DisableSnapshotBlockPublicAccess", ""},
@@ -264,6 +265,8 @@ func TestDiskAttributes(t *testing.T) {
 		{me, restore + "{sealed}", "encrypted=true"},
 		{me, "EnableEbsEncryptionByDefault", ""},
 		{me, restore + "{archived}", "encrypted=true"},
+		{me, "GetEbsEncryptionByDefault", "ebsEncryptionByDefault=true"},
+		{me, "GetEbsDefaultKmsKeyId", "kmsKeyId=alias/aws/ebs"},
 		{me, "DisableEbsEncryptionByDefault", ""},
 		{me, restore + "{archived}", "encrypted=false"},
 
@@ -284,10 +287,18 @@ func TestDiskAttributes(t *testing.T) {
 
 		{me, "EnableImageBlockPublicAccess&ImageBlockPublicAccessState=block-new-sharing", ""},
 		{me, publish, "OperationNotPermitted"},
+		{me, "GetImageBlockPublicAccessState", "imageBlockPublicAccessState=block-new-sharing"},
 		{me, "DisableImageBlockPublicAccess", ""},
 		{me, publish, ""},
 		{eve, "RunInstances&ImageId={registered}&MinCount=1&MaxCount=1&InstanceType=t3.nano&DryRun=true", "DryRunOperation"},
 		{eve, "CopyImage&SourceImageId={registered}&SourceRegion=us-east-1&Name=hers", "InvalidRequest"},
+		{me, "EnableImageDeprecation&ImageId={registered}&DeprecateAt=" + tomorrow, ""},
+		{eve, "DescribeImages&ImageId.1={registered}", "deprecationTime=" + tomorrow},
+		{me, "DisableImageDeprecation&ImageId={registered}", ""},
+		{eve, "DescribeImages&ImageId.1={registered}", "deprecationTime="},
+		{me, "ResetImageAttribute&ImageId={registered}&Attribute=launchPermission", ""},
+		{eve, "DescribeImages&ImageId.1={registered}", "InvalidAMIID.NotFound"},
+		{me, publish, ""},
 		{me, "DisableImage&ImageId={registered}", ""},
 		{me, "RunInstances&ImageId={registered}&MinCount=1&MaxCount=1&InstanceType=t3.nano", "InvalidAMIID.Unavailable"},
 		{me, "EnableImage&ImageId={registered}", ""},
@@ -298,6 +309,9 @@ func TestDiskAttributes(t *testing.T) {
 		{me, "DescribeImages&ImageId.1={registered}", "imageId="},
 
 		{me, "CreateVolume&" + inZone + "&Size=2&ClientToken=data", "volumeId={data}"},
+		{me, "ModifyVolumeAttribute&VolumeId={data}&AutoEnableIO.Value=true", ""},
+		{me, "DescribeVolumeAttribute&VolumeId={data}&Attribute=autoEnableIO", "value=true"},
+		{me, "EnableVolumeIO&VolumeId={data}", ""},
 		{me, "CreateTags&ResourceId.1={data}&Tag.1.Key=use&Tag.1.Value=logs", ""},
 		{me, "CreateSnapshots&InstanceSpecification.InstanceId={running}&CopyTagsFromSource=volume", ""},
 		{me, "DescribeSnapshots&Filter.1.Name=tag:use&Filter.1.Value.1=logs", "volumeId={data}"},

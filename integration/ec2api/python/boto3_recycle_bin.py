@@ -47,6 +47,8 @@ ec2.deregister_image(ImageId=image, DeleteAssociatedSnapshots=True)
 
 (kept,) = ec2.list_snapshots_in_recycle_bin()["Snapshots"]
 assert kept["SnapshotId"] == snapshot and (kept["RecycleBinExitTime"] - kept["RecycleBinEnterTime"]).days == 3, kept
+assert [i["ImageId"] for i in ec2.list_images_in_recycle_bin()["Images"]] == [image]
+assert [v["VolumeId"] for v in ec2.list_volumes_in_recycle_bin()["Volumes"]] == [volume]
 refused("InvalidVolume.NotFound", ec2.describe_volumes, VolumeIds=[volume])
 refused("InvalidVolume.NotFound", ec2.create_snapshot, VolumeId=volume)
 refused("InvalidSnapshot.NotFound", ec2.delete_snapshot, SnapshotId=snapshot)
