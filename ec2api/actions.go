@@ -79,7 +79,9 @@ func (s *Server) launchActions() []action {
 		handle("DescribeLaunchTemplates", s.describeLaunchTemplates),
 		handle("GetLaunchTemplateData", s.getLaunchTemplateData),
 		handle("ModifyLaunchTemplate", s.modifyLaunchTemplate),
-		handle("CreateFleet", s.createFleet).partly("type instant, on demand; the fleet itself is not kept"),
+		handle("CreateFleet", s.createFleet).partly("type instant, on demand"),
+		handle("DeleteFleets", s.deleteFleets),
+		handle("DescribeFleets", s.describeFleets),
 		handle("EnableFastLaunch", s.enableFastLaunch).partly("for guests that take part; one saved machine serves any number of launches"),
 		handle("DisableFastLaunch", s.disableFastLaunch),
 		handle("DescribeFastLaunchImages", s.describeFastLaunchImages),
@@ -261,7 +263,7 @@ const emptyQuestions = `
 	DescribeClientVpnConnections DescribeClientVpnEndpoints DescribeClientVpnRoutes DescribeClientVpnTargetNetworks
 	DescribeCoipPools DescribeConversionTasks DescribeCustomerGateways DescribeDeclarativePoliciesReports
 	DescribeEgressOnlyInternetGateways DescribeElasticGpus DescribeExportTasks
-	DescribeFleetHistory DescribeFleetInstances DescribeFleets DescribeFlowLogs
+	DescribeFleetHistory DescribeFleetInstances DescribeFlowLogs
 	DescribeFpgaImageAttribute DescribeFpgaImages DescribeHostReservationOfferings DescribeHostReservations DescribeHosts
 	DescribeImageUsageReportEntries DescribeImageUsageReports
 	DescribeInstanceConnectEndpoints DescribeInstanceEventWindows DescribeInstanceSqlHaHistoryStates DescribeInstanceSqlHaStates

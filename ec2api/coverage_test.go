@@ -86,6 +86,7 @@ func TestFiltersAreComplete(t *testing.T) {
 	}
 	for action, fields := range map[string][]string{
 		"DescribeIamInstanceProfileAssociations": keys(profileAssociationFilters.Fields),
+		"DescribeFleets":                         keys(fleetFilters.Fields),
 		"DescribeLaunchTemplates":                keys(templateFilters.Fields),
 		"DescribeFastLaunchImages":               keys(fastLaunchFilters.Fields),
 		"DescribeLaunchTemplateVersions":         keys(templateVersionFilters.Fields),

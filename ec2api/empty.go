@@ -130,6 +130,8 @@ func (s *Server) checkNamed(ctx context.Context, c *Call, param, id string) erro
 	code := cmp.Or(absentCodes[c.Action+" "+param], absentCodes[param])
 	kind := cmp.Or(namedKinds[c.Action+" "+param], namedKinds[param])
 	switch {
+	case param == "FleetId" && ids.Check(ids.Fleet, id) == nil:
+		return cmp.Or[error](s.cfg.Tags.Check(ctx, c.Account(), id), queryerr.Unsupported("%s does not support fleets of the type instant. Use DescribeFleets.", c.Action))
 	case code == "" && kind != "":
 		if err := checkIDs(kind, id); err != nil {
 			return err

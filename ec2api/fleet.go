@@ -22,6 +22,8 @@ const (
 	onDemand        = "on-demand"
 )
 
+var fleetTagKinds = []string{"fleet", "instance", "volume", "network-interface"}
+
 // fleetChoice is one way to launch the instances of a fleet.
 type fleetChoice struct {
 	params   query.Params // of RunInstances
@@ -30,7 +32,6 @@ type fleetChoice struct {
 }
 
 // createFleet launches an instant fleet: it tries RunInstances with one choice after the other, until it has enough instances.
-// Nothing is kept of the fleet but a tag of its instances.
 func (s *Server) createFleet(ctx context.Context, c *Call, in *model.CreateFleetRequest) (*model.CreateFleetResult, error) {
 	if err := checkFleet(in); err != nil {
 		return nil, err
@@ -41,6 +42,9 @@ func (s *Server) createFleet(ctx context.Context, c *Call, in *model.CreateFleet
 	}
 	token, options := c.Token(), model.Val(in.OnDemandOptions)
 	id := "fleet-" + uuid.NewSHA1(uuid.Nil, []byte(c.Account()+cmp.Or(token.Token, c.RequestID))).String()
+	if err := s.pruneFleets(ctx, c, id); err != nil {
+		return nil, err
+	}
 	out := &model.CreateFleetResult{FleetId: &id, Errors: []model.CreateFleetError{}, Instances: []model.CreateFleetInstance{}}
 	left, tagged := *in.TargetCapacitySpecification.TotalTargetCapacity, fleetTags(c)
 	least := min(left, max(1, model.Val(options.MinTargetCapacity)))
@@ -68,7 +72,7 @@ func (s *Server) createFleet(ctx context.Context, c *Call, in *model.CreateFleet
 			LaunchTemplateAndOverrides: choice.shown, Lifecycle: new(onDemand), ErrorCode: &e.Code, ErrorMessage: &e.Message,
 		})
 	}
-	return out, nil
+	return out, s.storeFleet(ctx, c, in, out)
 }
 
 func checkFleet(in *model.CreateFleetRequest) error {
@@ -79,9 +83,8 @@ func checkFleet(in *model.CreateFleetRequest) error {
 	case n < 1 || n > compute.MaxRun || *cmp.Or(target.OnDemandTargetCapacity, &n) > n:
 		return queryerr.New("InvalidTargetCapacitySpecification", "The total target capacity must be between 1 and %d, and not below that on demand.", compute.MaxRun)
 	}
-	kinds := []string{"fleet", "instance", "volume", "network-interface"}
-	for _, kind := range kinds {
-		if _, err := tagsFor(in.TagSpecifications, kind, kinds...); err != nil {
+	for _, kind := range fleetTagKinds {
+		if _, err := tagsFor(in.TagSpecifications, kind, fleetTagKinds...); err != nil {
 			return err
 		}
 	}

@@ -48,7 +48,7 @@ func templateRef(c *Call, p query.Params) (launchtemplate.Ref, error) {
 	r := launchtemplate.Ref{Account: c.Account(), ID: p["LaunchTemplateId"], Name: p["LaunchTemplateName"]}
 	switch {
 	case r.ID == "" && r.Name == "":
-		return r, queryerr.Missing("launchTemplateName or launchTemplateId")
+		return r, queryerr.Missing("launch template ID or launch template name")
 	case r.ID == "":
 		return r, nil
 	case r.Name != "":
@@ -246,7 +246,7 @@ func (s *Server) describeLaunchTemplates(ctx context.Context, c *Call, in *model
 	}
 	for _, name := range in.LaunchTemplateNames {
 		if byName[name] == "" {
-			return nil, launchtemplate.NameNotFound(queryerr.Clip(name))
+			return nil, queryerr.New(string(launchtemplate.NameNotFound), "At least one of the launch templates specified in the request does not exist.")
 		}
 		l.asked = append(l.asked, byName[name])
 	}
@@ -257,8 +257,15 @@ func (s *Server) describeLaunchTemplates(ctx context.Context, c *Call, in *model
 // describedTemplates returns the template that a request names. If it names none and asks only for $Latest or $Default, it means all.
 func (s *Server) describedTemplates(ctx context.Context, c *Call, versions []string) (refs []launchtemplate.Ref, _ error) {
 	r, err := templateRef(c, c.form.Params())
-	if r.ID+r.Name != "" || len(versions) == 0 || len(versions) > 2 || slices.ContainsFunc(versions, func(v string) bool { return v != "$Latest" && v != "$Default" }) {
+	const how = "To describe the launch template data for all your launch templates, specify the version $Latest, $Default, or both. " +
+		"For other versions, specify the ID or the name of a launch template."
+	switch {
+	case r.ID+r.Name != "":
 		return []launchtemplate.Ref{r}, err
+	case len(versions) == 0:
+		return nil, queryerr.New(queryerr.MissingParameter, how)
+	case len(versions) > 2 || slices.ContainsFunc(versions, func(v string) bool { return v != "$Latest" && v != "$Default" }):
+		return nil, queryerr.New(queryerr.InvalidParameterValue, how)
 	}
 	all, err := s.cfg.Templates.List(ctx, c.Account())
 	for _, t := range all {

@@ -85,6 +85,7 @@ var aboutResources = map[string]string{
 	"CreateLaunchTemplate":         "+launch-template",
 	"CreateLaunchTemplateVersion":  templates,
 	"ModifyLaunchTemplate":         templates,
+	"DeleteFleets":                 "fleet=FleetId.*",
 	"DeleteLaunchTemplate":         templates,
 	"DeleteLaunchTemplateVersions": templates,
 	"EnableFastLaunch":             "image=ImageId launch-template=LaunchTemplate.LaunchTemplateId launch-template=LaunchTemplate.LaunchTemplateName",

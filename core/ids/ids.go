@@ -5,7 +5,8 @@
 //
 //   - New IDs contain 64 random bits from crypto/rand, so collisions are very unlikely. Nevertheless, the commit that
 //     stores a new ID must require that its row does not exist.
-//   - [Check] accepts the 17 digits of new IDs and the 8 digits of old ones, in lower case, and nothing else.
+//   - [Check] accepts the 17 digits of new IDs and the 8 digits of old ones, in lower case, and nothing else. A fleet has a UUID
+//     instead.
 //
 // kinds.go is the only place with EC2's names for the kinds. The package knows nothing else about resources and uses no
 // store.
@@ -15,6 +16,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -70,6 +72,8 @@ var ErrMalformed = errors.New("ids: malformed id")
 
 const hexDigits = "0123456789abcdef"
 
+var uuid = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+
 // New returns a new ID of kind k.
 func New(k Kind) string {
 	var raw [digits]byte
@@ -85,7 +89,11 @@ func New(k Kind) string {
 // Check returns ErrMalformed if id is not an ID of kind k.
 func Check(k Kind, id string) error {
 	rest, ok := strings.CutPrefix(id, string(k)+"-")
-	if !ok || len(rest) != digits && len(rest) != oldDigits || strings.Trim(rest, hexDigits) != "" {
+	valid := (len(rest) == digits || len(rest) == oldDigits) && strings.Trim(rest, hexDigits) == ""
+	if k == Fleet {
+		valid = uuid.MatchString(rest)
+	}
+	if !ok || !valid {
 		const shown = 64
 		return fmt.Errorf("%w: %q is no %s- id", ErrMalformed, id[:min(len(id), shown)], k)
 	}
@@ -99,6 +107,9 @@ func KindOf(id string) (Kind, bool) {
 		return "", false
 	}
 	k := Kind(id[:i])
+	if strings.HasPrefix(id, string(Fleet)+"-") {
+		k = Fleet
+	}
 	if _, known := kinds[k]; !known || Check(k, id) != nil {
 		return "", false
 	}

@@ -113,8 +113,10 @@ func (s *Service) AddVersion(ctx context.Context, r Ref, version *Version, token
 // SetDefault makes a version the default.
 func (s *Service) SetDefault(ctx context.Context, r Ref, version string) (Template, error) {
 	return s.change(ctx, r, func(_ kv.View, _ *kv.Batch, t *Template) (err error) {
-		t.Default, err = t.number(version)
-		return err
+		if t.Default, err = t.number(version); err != nil {
+			return errs.New(errs.NotFound, errs.ReasonOf(err), "The launch template version %.32s is not found for the specified launch template.", version)
+		}
+		return nil
 	})
 }
 

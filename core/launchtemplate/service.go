@@ -1,5 +1,6 @@
 // Package launchtemplate keeps the launch templates of accounts and their versions. A version never changes, and its number is
 // never used again. Every change is one commit. The package does not know what the parameters of a version mean.
+// It also keeps the fleets that were launched by templates.
 //
 // Rows of the control shard, each a schema byte and JSON:
 //
@@ -7,6 +8,7 @@
 //	launch.v<account><id><number>  Version
 //	launch.n<account><name>        id
 //	launch.c<account>              counter of templates
+//	launch.f<account><id>          Fleet
 package launchtemplate
 
 import (
@@ -102,20 +104,18 @@ func (s *Service) view(ctx context.Context, f func(kv.View) error) error {
 	return controlstore.Failed("launchtemplate.view", err)
 }
 
-// NameNotFound returns the error for a name that no template has.
-func NameNotFound(name string) error {
-	return errs.New(errs.NotFound, "InvalidLaunchTemplateName.NotFoundException", "The specified launch template, with template name %.128s, does not exist.", name)
-}
+// NameNotFound is the reason for a name that no template has.
+const NameNotFound errs.Reason = "InvalidLaunchTemplateName.NotFoundException"
 
 func find(v kv.View, r Ref) (t Template, err error) {
 	if r.ID == "" {
 		if _, err = read(v, nameRow(r.Account, r.Name), &r.ID); errors.Is(err, kv.ErrNotFound) {
-			err = NameNotFound(r.Name)
+			err = errs.New(errs.NotFound, NameNotFound, "The specified launch template, with template name %.128s, does not exist.", r.Name)
 		}
 	}
 	if err == nil {
 		if t.revision, err = read(v, templateRow(r.Account, r.ID), &t); errors.Is(err, kv.ErrNotFound) {
-			err = ids.NotFound(ids.LaunchTemplate, r.ID)
+			err = errs.New(errs.NotFound, ids.LaunchTemplate.Names().Absent, "The specified launch template, with template ID %s, does not exist.", r.ID)
 		}
 	}
 	return t, err
@@ -180,6 +180,10 @@ func (s *Service) List(ctx context.Context, account string) (all []Template, err
 
 // TagRow implements tags.Owner.
 func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, err error) {
+	if ids.Check(ids.Fleet, id) == nil {
+		_, err = findFleet(v, account, id)
+		return fleetRow(account, id), true, controlstore.Failed("launchtemplate.TagRow", err)
+	}
 	if ids.Check(ids.LaunchTemplate, id) != nil {
 		return nil, false, nil
 	}

@@ -773,6 +773,16 @@ func (v *CreateFleetRequest) Common() Common {
 }
 
 // Common returns the parameters that mean the same in every action.
+func (v *DeleteFleetsRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribeFleetsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, MaxResults: v.MaxResults, NextToken: v.NextToken, Filters: v.Filters}
+}
+
+// Common returns the parameters that mean the same in every action.
 func (v *CreateLaunchTemplateRequest) Common() Common {
 	return Common{DryRun: v.DryRun, ClientToken: v.ClientToken, TagSpecifications: v.TagSpecifications}
 }

@@ -570,6 +570,15 @@ func (v *DeleteDhcpOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) 
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *DeleteFleetsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.FleetIds = d.Strings(n, "FleetId")
+	d.Required(n, "FleetId", v.FleetIds != nil)
+	v.TerminateInstances = d.Bool(n, "TerminateInstances")
+	d.Required(n, "TerminateInstances", v.TerminateInstances != nil)
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *DeleteInternetGatewayRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.InternetGatewayId = d.String(n, "InternetGatewayId")
@@ -757,6 +766,15 @@ func (v *DescribeFastSnapshotRestoresRequest) DecodeQuery(d *query.Decoder, n *q
 	v.MaxResults = d.IntIn(n, "MaxResults", 0, 200)
 	v.NextToken = d.String(n, "NextToken")
 	v.DryRun = d.Bool(n, "DryRun")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribeFleetsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.MaxResults = d.Int(n, "MaxResults")
+	v.NextToken = d.String(n, "NextToken")
+	v.FleetIds = d.Strings(n, "FleetId")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
 }
 
 // DecodeQuery reads the structure from a form.

@@ -257,6 +257,11 @@ func (v *CancelImportTaskResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CapacityReservationOptions) EncodeXML(w *queryxml.Writer) {
+	w.Str("usageStrategy", v.UsageStrategy)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *CapacityReservationSpecificationResponse) EncodeXML(w *queryxml.Writer) {
 	w.Str("capacityReservationPreference", v.CapacityReservationPreference)
 	if v.CapacityReservationTarget != nil {
@@ -516,6 +521,35 @@ func (v *DefaultConnectionTrackingConfiguration) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *DeleteFleetError) EncodeXML(w *queryxml.Writer) {
+	w.Str("code", v.Code)
+	w.Str("message", v.Message)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteFleetErrorItem) EncodeXML(w *queryxml.Writer) {
+	if v.Error != nil {
+		w.Open("error")
+		v.Error.EncodeXML(w)
+		w.Close("error")
+	}
+	w.Str("fleetId", v.FleetId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteFleetSuccessItem) EncodeXML(w *queryxml.Writer) {
+	w.Str("currentFleetState", v.CurrentFleetState)
+	w.Str("previousFleetState", v.PreviousFleetState)
+	w.Str("fleetId", v.FleetId)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DeleteFleetsResult) EncodeXML(w *queryxml.Writer) {
+	queryxml.List(w, "successfulFleetDeletionSet", "item", v.SuccessfulFleetDeletions)
+	queryxml.List(w, "unsuccessfulFleetDeletionSet", "item", v.UnsuccessfulFleetDeletions)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *DeleteKeyPairResult) EncodeXML(w *queryxml.Writer) {
 	w.Bool("return", v.Return)
 	w.Str("keyPairId", v.KeyPairId)
@@ -681,6 +715,41 @@ func (v *DescribeFastSnapshotRestoresResult) EncodeXML(w *queryxml.Writer) {
 		queryxml.List(w, "fastSnapshotRestoreSet", "item", v.FastSnapshotRestores)
 	}
 	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeFleetError) EncodeXML(w *queryxml.Writer) {
+	if v.LaunchTemplateAndOverrides != nil {
+		w.Open("launchTemplateAndOverrides")
+		v.LaunchTemplateAndOverrides.EncodeXML(w)
+		w.Close("launchTemplateAndOverrides")
+	}
+	w.Str("lifecycle", v.Lifecycle)
+	w.Str("errorCode", v.ErrorCode)
+	w.Str("errorMessage", v.ErrorMessage)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeFleetsInstances) EncodeXML(w *queryxml.Writer) {
+	if v.LaunchTemplateAndOverrides != nil {
+		w.Open("launchTemplateAndOverrides")
+		v.LaunchTemplateAndOverrides.EncodeXML(w)
+		w.Close("launchTemplateAndOverrides")
+	}
+	w.Str("lifecycle", v.Lifecycle)
+	w.Strings("instanceIds", "item", v.InstanceIds)
+	w.Str("instanceType", v.InstanceType)
+	w.Str("platform", v.Platform)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribeFleetsResult) EncodeXML(w *queryxml.Writer) {
+	w.Str("nextToken", v.NextToken)
+	if len(v.Fleets) == 0 {
+		w.Empty("fleetSet")
+	} else {
+		queryxml.List(w, "fleetSet", "item", v.Fleets)
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -1458,6 +1527,58 @@ func (v *FastLaunchSnapshotConfigurationResponse) EncodeXML(w *queryxml.Writer) 
 }
 
 // EncodeXML writes the members of the structure.
+func (v *FleetData) EncodeXML(w *queryxml.Writer) {
+	w.Str("activityStatus", v.ActivityStatus)
+	w.Time("createTime", v.CreateTime)
+	w.Str("fleetId", v.FleetId)
+	w.Str("fleetState", v.FleetState)
+	w.Str("clientToken", v.ClientToken)
+	w.Str("excessCapacityTerminationPolicy", v.ExcessCapacityTerminationPolicy)
+	w.Float("fulfilledCapacity", v.FulfilledCapacity)
+	w.Float("fulfilledOnDemandCapacity", v.FulfilledOnDemandCapacity)
+	queryxml.List(w, "launchTemplateConfigs", "item", v.LaunchTemplateConfigs)
+	if v.TargetCapacitySpecification != nil {
+		w.Open("targetCapacitySpecification")
+		v.TargetCapacitySpecification.EncodeXML(w)
+		w.Close("targetCapacitySpecification")
+	}
+	w.Bool("terminateInstancesWithExpiration", v.TerminateInstancesWithExpiration)
+	w.Str("type", v.Type)
+	w.Time("validFrom", v.ValidFrom)
+	w.Time("validUntil", v.ValidUntil)
+	w.Bool("replaceUnhealthyInstances", v.ReplaceUnhealthyInstances)
+	if v.SpotOptions != nil {
+		w.Open("spotOptions")
+		v.SpotOptions.EncodeXML(w)
+		w.Close("spotOptions")
+	}
+	if v.OnDemandOptions != nil {
+		w.Open("onDemandOptions")
+		v.OnDemandOptions.EncodeXML(w)
+		w.Close("onDemandOptions")
+	}
+	if v.ReservedCapacityOptions != nil {
+		w.Open("reservedCapacityOptions")
+		v.ReservedCapacityOptions.EncodeXML(w)
+		w.Close("reservedCapacityOptions")
+	}
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	queryxml.List(w, "errorSet", "item", v.Errors)
+	queryxml.List(w, "fleetInstanceSet", "item", v.Instances)
+	w.Str("context", v.Context)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *FleetLaunchTemplateConfig) EncodeXML(w *queryxml.Writer) {
+	if v.LaunchTemplateSpecification != nil {
+		w.Open("launchTemplateSpecification")
+		v.LaunchTemplateSpecification.EncodeXML(w)
+		w.Close("launchTemplateSpecification")
+	}
+	queryxml.List(w, "overrides", "item", v.Overrides)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *FleetLaunchTemplateOverrides) EncodeXML(w *queryxml.Writer) {
 	w.Str("instanceType", v.InstanceType)
 	w.Str("maxPrice", v.MaxPrice)
@@ -1485,6 +1606,21 @@ func (v *FleetLaunchTemplateSpecification) EncodeXML(w *queryxml.Writer) {
 	w.Str("launchTemplateId", v.LaunchTemplateId)
 	w.Str("launchTemplateName", v.LaunchTemplateName)
 	w.Str("version", v.Version)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *FleetSpotCapacityRebalance) EncodeXML(w *queryxml.Writer) {
+	w.Str("replacementStrategy", v.ReplacementStrategy)
+	w.Int("terminationDelay", v.TerminationDelay)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *FleetSpotMaintenanceStrategies) EncodeXML(w *queryxml.Writer) {
+	if v.CapacityRebalance != nil {
+		w.Open("capacityRebalance")
+		v.CapacityRebalance.EncodeXML(w)
+		w.Close("capacityRebalance")
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -3303,6 +3439,20 @@ func (v *NitroTpmInfo) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *OnDemandOptions) EncodeXML(w *queryxml.Writer) {
+	w.Str("allocationStrategy", v.AllocationStrategy)
+	if v.CapacityReservationOptions != nil {
+		w.Open("capacityReservationOptions")
+		v.CapacityReservationOptions.EncodeXML(w)
+		w.Close("capacityReservationOptions")
+	}
+	w.Bool("singleInstanceType", v.SingleInstanceType)
+	w.Bool("singleAvailabilityZone", v.SingleAvailabilityZone)
+	w.Int("minTargetCapacity", v.MinTargetCapacity)
+	w.Str("maxTotalPrice", v.MaxTotalPrice)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *OperatorResponse) EncodeXML(w *queryxml.Writer) {
 	w.Bool("managed", v.Managed)
 	w.Str("principal", v.Principal)
@@ -3474,6 +3624,22 @@ func (v *Reservation) EncodeXML(w *queryxml.Writer) {
 	w.Str("requesterId", v.RequesterId)
 	queryxml.List(w, "groupSet", "item", v.Groups)
 	queryxml.List(w, "instancesSet", "item", v.Instances)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ReservedCapacityFallbackOptions) EncodeXML(w *queryxml.Writer) {
+	w.Strings("marketTypeSet", "item", v.MarketTypes)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *ReservedCapacityOptions) EncodeXML(w *queryxml.Writer) {
+	w.Str("allocationStrategy", v.AllocationStrategy)
+	w.Strings("reservationTypeSet", "item", v.ReservationTypes)
+	if v.ReservedCapacityFallbackOptions != nil {
+		w.Open("reservedCapacityFallbackOptions")
+		v.ReservedCapacityFallbackOptions.EncodeXML(w)
+		w.Close("reservedCapacityFallbackOptions")
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -3871,6 +4037,22 @@ func (v *SnapshotTierStatus) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *SpotOptions) EncodeXML(w *queryxml.Writer) {
+	w.Str("allocationStrategy", v.AllocationStrategy)
+	if v.MaintenanceStrategies != nil {
+		w.Open("maintenanceStrategies")
+		v.MaintenanceStrategies.EncodeXML(w)
+		w.Close("maintenanceStrategies")
+	}
+	w.Str("instanceInterruptionBehavior", v.InstanceInterruptionBehavior)
+	w.Int("instancePoolsToUseCount", v.InstancePoolsToUseCount)
+	w.Bool("singleInstanceType", v.SingleInstanceType)
+	w.Bool("singleAvailabilityZone", v.SingleAvailabilityZone)
+	w.Int("minTargetCapacity", v.MinTargetCapacity)
+	w.Str("maxTotalPrice", v.MaxTotalPrice)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *StandbyVolumeAvailabilityZone) EncodeXML(w *queryxml.Writer) {
 	w.Str("availabilityZone", v.AvailabilityZone)
 	w.Str("availabilityZoneId", v.AvailabilityZoneId)
@@ -3975,6 +4157,15 @@ func (v *TagDescription) EncodeXML(w *queryxml.Writer) {
 	w.Str("resourceId", v.ResourceId)
 	w.Str("resourceType", v.ResourceType)
 	w.Str("value", v.Value)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *TargetCapacitySpecification) EncodeXML(w *queryxml.Writer) {
+	w.Int("totalTargetCapacity", v.TotalTargetCapacity)
+	w.Int("onDemandTargetCapacity", v.OnDemandTargetCapacity)
+	w.Int("spotTargetCapacity", v.SpotTargetCapacity)
+	w.Str("defaultTargetCapacityType", v.DefaultTargetCapacityType)
+	w.Str("targetCapacityUnitType", v.TargetCapacityUnitType)
 }
 
 // EncodeXML writes the members of the structure.

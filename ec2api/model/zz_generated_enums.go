@@ -168,6 +168,22 @@ const (
 	CpuManufacturerApple             = "apple"
 )
 
+// Values of DefaultTargetCapacityType.
+const (
+	DefaultTargetCapacityTypeSpot             = "spot"
+	DefaultTargetCapacityTypeOnDemand         = "on-demand"
+	DefaultTargetCapacityTypeCapacityBlock    = "capacity-block"
+	DefaultTargetCapacityTypeReservedCapacity = "reserved-capacity"
+)
+
+// Values of DeleteFleetErrorCode.
+const (
+	DeleteFleetErrorCodeFleetIdDoesNotExist      = "fleetIdDoesNotExist"
+	DeleteFleetErrorCodeFleetIdMalformed         = "fleetIdMalformed"
+	DeleteFleetErrorCodeFleetNotInDeletableState = "fleetNotInDeletableState"
+	DeleteFleetErrorCodeUnexpectedError          = "unexpectedError"
+)
+
 // Values of DeviceType.
 const (
 	DeviceTypeEbs           = "ebs"
@@ -280,6 +296,25 @@ const (
 	FirewallOnboardingStatusDisabling = "disabling"
 )
 
+// Values of FleetActivityStatus.
+const (
+	FleetActivityStatusError              = "error"
+	FleetActivityStatusPendingFulfillment = "pending_fulfillment"
+	FleetActivityStatusPendingTermination = "pending_termination"
+	FleetActivityStatusFulfilled          = "fulfilled"
+)
+
+// Values of FleetCapacityReservationUsageStrategy.
+const (
+	FleetCapacityReservationUsageStrategyUseCapacityReservationsFirst = "use-capacity-reservations-first"
+)
+
+// Values of FleetExcessCapacityTerminationPolicy.
+const (
+	FleetExcessCapacityTerminationPolicyNoTermination = "no-termination"
+	FleetExcessCapacityTerminationPolicyTermination   = "termination"
+)
+
 // Values of FleetHttpTokensState.
 const (
 	FleetHttpTokensStateOptional = "optional"
@@ -296,6 +331,30 @@ const (
 const (
 	FleetOnDemandAllocationStrategyLowestPrice = "lowest-price"
 	FleetOnDemandAllocationStrategyPrioritized = "prioritized"
+)
+
+// Values of FleetReplacementStrategy.
+const (
+	FleetReplacementStrategyLaunch                = "launch"
+	FleetReplacementStrategyLaunchBeforeTerminate = "launch-before-terminate"
+)
+
+// Values of FleetReservationType.
+const (
+	FleetReservationTypeOnDemandCapacityReservation      = "on-demand-capacity-reservation"
+	FleetReservationTypeCapacityBlock                    = "capacity-block"
+	FleetReservationTypeInterruptibleCapacityReservation = "interruptible-capacity-reservation"
+)
+
+// Values of FleetStateCode.
+const (
+	FleetStateCodeSubmitted          = "submitted"
+	FleetStateCodeActive             = "active"
+	FleetStateCodeDeleted            = "deleted"
+	FleetStateCodeFailed             = "failed"
+	FleetStateCodeDeletedRunning     = "deleted_running"
+	FleetStateCodeDeletedTerminating = "deleted_terminating"
+	FleetStateCodeModifying          = "modifying"
 )
 
 // Values of FleetType.
@@ -787,6 +846,16 @@ const (
 	ReplicationDataStateInsufficientData = "insufficient-data"
 )
 
+// Values of ReservedCapacityAllocationStrategy.
+const (
+	ReservedCapacityAllocationStrategyPrioritized = "prioritized"
+)
+
+// Values of ReservedCapacityFallbackMarketType.
+const (
+	ReservedCapacityFallbackMarketTypeOnDemand = "on-demand"
+)
+
 // Values of ResetImageAttributeName.
 const (
 	ResetImageAttributeNameLaunchPermission = "launchPermission"
@@ -907,6 +976,22 @@ const (
 	SnapshotStateRecovering  = "recovering"
 )
 
+// Values of SpotAllocationStrategy.
+const (
+	SpotAllocationStrategyLowestPrice                  = "lowest-price"
+	SpotAllocationStrategyDiversified                  = "diversified"
+	SpotAllocationStrategyCapacityOptimized            = "capacity-optimized"
+	SpotAllocationStrategyCapacityOptimizedPrioritized = "capacity-optimized-prioritized"
+	SpotAllocationStrategyPriceCapacityOptimized       = "price-capacity-optimized"
+)
+
+// Values of SpotInstanceInterruptionBehavior.
+const (
+	SpotInstanceInterruptionBehaviorHibernate = "hibernate"
+	SpotInstanceInterruptionBehaviorStop      = "stop"
+	SpotInstanceInterruptionBehaviorTerminate = "terminate"
+)
+
 // Values of SpotInstanceType.
 const (
 	SpotInstanceTypeOneTime    = "one-time"
@@ -964,6 +1049,13 @@ const (
 const (
 	SupportedAdditionalProcessorFeatureAmdSevSnp            = "amd-sev-snp"
 	SupportedAdditionalProcessorFeatureNestedVirtualization = "nested-virtualization"
+)
+
+// Values of TargetCapacityUnitType.
+const (
+	TargetCapacityUnitTypeVcpu      = "vcpu"
+	TargetCapacityUnitTypeMemoryMib = "memory-mib"
+	TargetCapacityUnitTypeUnits     = "units"
 )
 
 // Values of TargetStorageTier.

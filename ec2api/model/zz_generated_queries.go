@@ -79,8 +79,6 @@ func queryText(action string) string {
 		return "DryRun:boolean EventType:(instance-change|fleet-change|service-error) MaxResults:integer NextToken:string !FleetId:string !StartTime:timestamp>historyRecordSet"
 	case "DescribeFleetInstances":
 		return "DryRun:boolean MaxResults:integer NextToken:string !FleetId:string Filter:filters>activeInstanceSet"
-	case "DescribeFleets":
-		return "DryRun:boolean MaxResults:integer NextToken:string FleetId:[string] Filter:filters>fleetSet"
 	case "DescribeFlowLogs":
 		return "DryRun:boolean Filter:filters FlowLogId:[string] MaxResults:integer NextToken:string>flowLogSet"
 	case "DescribeFpgaImageAttribute":

@@ -482,6 +482,13 @@ type DeleteDhcpOptionsRequest struct {
 	DryRun        *bool
 }
 
+// DeleteFleetsRequest is the structure of that name in the API model.
+type DeleteFleetsRequest struct {
+	DryRun             *bool
+	FleetIds           []string
+	TerminateInstances *bool
+}
+
 // DeleteInternetGatewayRequest is the structure of that name in the API model.
 type DeleteInternetGatewayRequest struct {
 	DryRun            *bool
@@ -655,6 +662,15 @@ type DescribeFastSnapshotRestoresRequest struct {
 	MaxResults *int
 	NextToken  *string
 	DryRun     *bool
+}
+
+// DescribeFleetsRequest is the structure of that name in the API model.
+type DescribeFleetsRequest struct {
+	DryRun     *bool
+	MaxResults *int
+	NextToken  *string
+	FleetIds   []string
+	Filters    []Filter
 }
 
 // DescribeIamInstanceProfileAssociationsRequest is the structure of that name in the API model.

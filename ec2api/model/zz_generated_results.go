@@ -202,6 +202,11 @@ type CancelImportTaskResult struct {
 	State         *string
 }
 
+// CapacityReservationOptions is the structure of that name in the API model.
+type CapacityReservationOptions struct {
+	UsageStrategy *string
+}
+
 // CapacityReservationSpecificationResponse is the structure of that name in the API model.
 type CapacityReservationSpecificationResponse struct {
 	CapacityReservationPreference *string
@@ -391,6 +396,31 @@ type DefaultConnectionTrackingConfiguration struct {
 	DefaultUdpStreamTimeout      *int
 }
 
+// DeleteFleetError is the structure of that name in the API model.
+type DeleteFleetError struct {
+	Code    *string
+	Message *string
+}
+
+// DeleteFleetErrorItem is the structure of that name in the API model.
+type DeleteFleetErrorItem struct {
+	Error   *DeleteFleetError
+	FleetId *string
+}
+
+// DeleteFleetSuccessItem is the structure of that name in the API model.
+type DeleteFleetSuccessItem struct {
+	CurrentFleetState  *string
+	PreviousFleetState *string
+	FleetId            *string
+}
+
+// DeleteFleetsResult is the structure of that name in the API model.
+type DeleteFleetsResult struct {
+	SuccessfulFleetDeletions   []DeleteFleetSuccessItem
+	UnsuccessfulFleetDeletions []DeleteFleetErrorItem
+}
+
 // DeleteKeyPairResult is the structure of that name in the API model.
 type DeleteKeyPairResult struct {
 	Return    *bool
@@ -513,6 +543,29 @@ type DescribeFastSnapshotRestoreSuccessItem struct {
 type DescribeFastSnapshotRestoresResult struct {
 	FastSnapshotRestores []DescribeFastSnapshotRestoreSuccessItem
 	NextToken            *string
+}
+
+// DescribeFleetError is the structure of that name in the API model.
+type DescribeFleetError struct {
+	LaunchTemplateAndOverrides *LaunchTemplateAndOverridesResponse
+	Lifecycle                  *string
+	ErrorCode                  *string
+	ErrorMessage               *string
+}
+
+// DescribeFleetsInstances is the structure of that name in the API model.
+type DescribeFleetsInstances struct {
+	LaunchTemplateAndOverrides *LaunchTemplateAndOverridesResponse
+	Lifecycle                  *string
+	InstanceIds                []string
+	InstanceType               *string
+	Platform                   *string
+}
+
+// DescribeFleetsResult is the structure of that name in the API model.
+type DescribeFleetsResult struct {
+	NextToken *string
+	Fleets    []FleetData
 }
 
 // DescribeIamInstanceProfileAssociationsResult is the structure of that name in the API model.
@@ -1058,6 +1111,38 @@ type FastLaunchSnapshotConfigurationResponse struct {
 	TargetResourceCount *int
 }
 
+// FleetData is the structure of that name in the API model.
+type FleetData struct {
+	ActivityStatus                   *string
+	CreateTime                       *time.Time
+	FleetId                          *string
+	FleetState                       *string
+	ClientToken                      *string
+	ExcessCapacityTerminationPolicy  *string
+	FulfilledCapacity                *float64
+	FulfilledOnDemandCapacity        *float64
+	LaunchTemplateConfigs            []FleetLaunchTemplateConfig
+	TargetCapacitySpecification      *TargetCapacitySpecification
+	TerminateInstancesWithExpiration *bool
+	Type                             *string
+	ValidFrom                        *time.Time
+	ValidUntil                       *time.Time
+	ReplaceUnhealthyInstances        *bool
+	SpotOptions                      *SpotOptions
+	OnDemandOptions                  *OnDemandOptions
+	ReservedCapacityOptions          *ReservedCapacityOptions
+	Tags                             []Tag
+	Errors                           []DescribeFleetError
+	Instances                        []DescribeFleetsInstances
+	Context                          *string
+}
+
+// FleetLaunchTemplateConfig is the structure of that name in the API model.
+type FleetLaunchTemplateConfig struct {
+	LaunchTemplateSpecification *FleetLaunchTemplateSpecification
+	Overrides                   []FleetLaunchTemplateOverrides
+}
+
 // FleetLaunchTemplateOverrides is the structure of that name in the API model.
 type FleetLaunchTemplateOverrides struct {
 	InstanceType         *string
@@ -1078,6 +1163,17 @@ type FleetLaunchTemplateSpecification struct {
 	LaunchTemplateId   *string
 	LaunchTemplateName *string
 	Version            *string
+}
+
+// FleetSpotCapacityRebalance is the structure of that name in the API model.
+type FleetSpotCapacityRebalance struct {
+	ReplacementStrategy *string
+	TerminationDelay    *int
+}
+
+// FleetSpotMaintenanceStrategies is the structure of that name in the API model.
+type FleetSpotMaintenanceStrategies struct {
+	CapacityRebalance *FleetSpotCapacityRebalance
 }
 
 // FpgaDeviceInfo is the structure of that name in the API model.
@@ -2380,6 +2476,16 @@ type NitroTpmInfo struct {
 	SupportedVersions []string
 }
 
+// OnDemandOptions is the structure of that name in the API model.
+type OnDemandOptions struct {
+	AllocationStrategy         *string
+	CapacityReservationOptions *CapacityReservationOptions
+	SingleInstanceType         *bool
+	SingleAvailabilityZone     *bool
+	MinTargetCapacity          *int
+	MaxTotalPrice              *string
+}
+
 // OperatorResponse is the structure of that name in the API model.
 type OperatorResponse struct {
 	Managed         *bool
@@ -2512,6 +2618,18 @@ type Reservation struct {
 	RequesterId   *string
 	Groups        []GroupIdentifier
 	Instances     []Instance
+}
+
+// ReservedCapacityFallbackOptions is the structure of that name in the API model.
+type ReservedCapacityFallbackOptions struct {
+	MarketTypes []string
+}
+
+// ReservedCapacityOptions is the structure of that name in the API model.
+type ReservedCapacityOptions struct {
+	AllocationStrategy              *string
+	ReservationTypes                []string
+	ReservedCapacityFallbackOptions *ReservedCapacityFallbackOptions
 }
 
 // ResetEbsDefaultKmsKeyIdResult is the structure of that name in the API model.
@@ -2824,6 +2942,18 @@ type SnapshotTierStatus struct {
 	RestoreExpiryTime                *time.Time
 }
 
+// SpotOptions is the structure of that name in the API model.
+type SpotOptions struct {
+	AllocationStrategy           *string
+	MaintenanceStrategies        *FleetSpotMaintenanceStrategies
+	InstanceInterruptionBehavior *string
+	InstancePoolsToUseCount      *int
+	SingleInstanceType           *bool
+	SingleAvailabilityZone       *bool
+	MinTargetCapacity            *int
+	MaxTotalPrice                *string
+}
+
 // StandbyVolumeAvailabilityZone is the structure of that name in the API model.
 type StandbyVolumeAvailabilityZone struct {
 	AvailabilityZone   *string
@@ -2911,6 +3041,15 @@ type TagDescription struct {
 	ResourceId   *string
 	ResourceType *string
 	Value        *string
+}
+
+// TargetCapacitySpecification is the structure of that name in the API model.
+type TargetCapacitySpecification struct {
+	TotalTargetCapacity       *int
+	OnDemandTargetCapacity    *int
+	SpotTargetCapacity        *int
+	DefaultTargetCapacityType *string
+	TargetCapacityUnitType    *string
 }
 
 // TerminateInstancesResult is the structure of that name in the API model.

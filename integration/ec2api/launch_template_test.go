@@ -96,6 +96,8 @@ func TestLaunchTemplates(t *testing.T) {
 		same(t, "0 InsufficientFreeAddressesInSubnet", len(out.Instances), *out.Errors[0].ErrorCode)
 	})
 
+	t.Run("a fleet is described and deleted", f.fleetLife)
+
 	t.Run("versions", func(t *testing.T) {
 		ok[ec2.ModifyLaunchTemplateOutput](t)(c.ModifyLaunchTemplate(ctx, &ec2.ModifyLaunchTemplateInput{LaunchTemplateId: &id, DefaultVersion: new("2")}))
 		gone := ok[ec2.DeleteLaunchTemplateVersionsOutput](t)(c.DeleteLaunchTemplateVersions(ctx, &ec2.DeleteLaunchTemplateVersionsInput{LaunchTemplateId: &id, Versions: []string{"2", "3", "9"}}))

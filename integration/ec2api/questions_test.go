@@ -99,7 +99,7 @@ func TestQuestions(t *testing.T) {
 		"DescribeLaunchTemplateVersions&LaunchTemplateId=lt-0123456789abcdef0":               "InvalidLaunchTemplateId.NotFound",
 		"DescribePlacementGroups&GroupName.1=a":                                              "InvalidPlacementGroup.Unknown",
 		"DescribePlacementGroups&GroupId.1=pg-0123456789abcdef0":                             "InvalidPlacementGroup.Unknown",
-		"DescribeFleets&FleetId.1=fleet-1":                                                   "InvalidFleetId.NotFound",
+		"DescribeFleetInstances&FleetId=fleet-1":                                             "InvalidFleetId.NotFound",
 		"DescribeVpcEndpointServiceConfigurations&ServiceId.1=vpce-svc-1":                    "InvalidVpcEndpointServiceId.NotFound",
 		"DescribeVpcEndpointServices&ServiceName.1=com.amazonaws.us-east-1.s3":               "InvalidServiceName",
 		"DescribeVpcEndpoints&VpcEndpointId.1=vpce-1":                                        "InvalidVpcEndpointId.NotFound",

@@ -14,6 +14,7 @@ import (
 const (
 	someData  = "&LaunchTemplateData.KeyName=there"
 	fleetOf   = "LaunchTemplateConfigs.1.LaunchTemplateSpecification.LaunchTemplateId={lt}&TargetCapacitySpecification.TotalTargetCapacity="
+	noFleet   = "FleetId.1=fleet-01234567-89ab-cdef-0123-456789abcdef"
 	noVersion = "InvalidLaunchTemplateId.VersionNotFound"
 )
 
@@ -26,7 +27,7 @@ var launchRefusals = map[string]refusals{
 		{"LaunchTemplateName=new&LaunchTemplateData.InstanceRequirements.VCpuCount.Min=1", "UnsupportedOperation", ""},
 	}...)},
 	"CreateLaunchTemplateVersion": {good: "LaunchTemplateId={lt}" + someData, rows: []bad{{"LaunchTemplateId={lt}&SourceVersion=9" + someData, noVersion, ""}}},
-	"ModifyLaunchTemplate":        {good: "LaunchTemplateId={lt}&?SetDefaultVersion=1", rows: []bad{{"LaunchTemplateId={lt}&SetDefaultVersion=9", noVersion, ""}}},
+	"ModifyLaunchTemplate":        {good: "LaunchTemplateId={lt}&?SetDefaultVersion=1", rows: []bad{{"LaunchTemplateId={lt}&SetDefaultVersion=9", noVersion, "version 9 is not found"}}},
 	"DeleteLaunchTemplate": {good: "LaunchTemplateId={lt}", rows: []bad{
 		{"LaunchTemplateId={lt}&LaunchTemplateName=web", "InvalidParameterCombination", ""},
 		{"LaunchTemplateName=none", "InvalidLaunchTemplateName.NotFoundException", ""},
@@ -37,6 +38,8 @@ var launchRefusals = map[string]refusals{
 	"DescribeLaunchTemplates": {good: "?LaunchTemplateId.1={lt}", rows: badPages("0", "201")},
 	"DescribeLaunchTemplateVersions": {good: "LaunchTemplateId={lt}", rows: []bad{
 		{"LaunchTemplateId={lt}&LaunchTemplateVersion.1=9", noVersion, ""},
+		{"LaunchTemplateVersion.1=1", "InvalidParameterValue", "To describe the launch template data for all"},
+		{"LaunchTemplateId=lt-0123456789abcdef0", "InvalidLaunchTemplateId.NotFound", "with template ID lt-0123456789abcdef0, does not exist."},
 		{"LaunchTemplateId={lt}&MinVersion=one", "InvalidParameterValue", ""},
 		{"LaunchTemplateId={lt}&MaxResults=201", "InvalidParameterValue", ""},
 		{"LaunchTemplateId={lt}&NextToken=nonsense", "InvalidNextToken", ""},
@@ -53,6 +56,13 @@ var launchRefusals = map[string]refusals{
 	"DisableFastLaunch":        {good: "ImageId={image}"},
 	"DescribeFastLaunchImages": {good: "?ImageId.1={image}", rows: badPages("-1", "201")},
 	"GetLaunchTemplateData":    {good: "InstanceId={running}"},
+	"DeleteFleets":             {good: noFleet + "&TerminateInstances=true"},
+	"DescribeFleets": {rows: []bad{
+		{noFleet, "InvalidFleetId.NotFound", ""},
+		{"FleetId.1=fleet-1", "InvalidFleetId.Malformed", ""},
+		{"MaxResults=0", "InvalidParameterValue", ""},
+		{"NextToken=nonsense", "InvalidNextToken", ""},
+	}},
 	"CreateFleet": {good: fleetOf + "1&?Type=instant", rows: append(badTags(fleetOf+"1&Type=instant", "instance"), []bad{
 		{fleetOf + "1", "UnsupportedOperation", "instant"},
 		{fleetOf + "0&Type=instant", "InvalidTargetCapacitySpecification", ""},

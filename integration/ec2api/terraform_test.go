@@ -74,7 +74,7 @@ func TestTerraformTemplate(t *testing.T) {
 	}))
 	t.Cleanup(func() { (&fixture{t: t, s: s}).endAll(root(s)) })
 	tf := harness.NewTerraform(t, s, "testdata/terraform/template.tf")
-	tf.Apply("Apply complete! Resources: 3 added, 0 changed, 0 destroyed.")
+	tf.Apply("Apply complete! Resources: 4 added, 0 changed, 0 destroyed.")
 	tf.Vars["type"] = "t3.micro"
 	tf.Apply("Apply complete! Resources: 1 added, 1 changed, 1 destroyed.")
 	same(t, "t3.micro", tf.Output("type"))

@@ -44,4 +44,21 @@ resource "aws_instance" "it" {
   }
 }
 
+resource "aws_ec2_fleet" "it" {
+  type                = "instant"
+  terminate_instances = true
+  tags                = { Name = "web" }
+
+  launch_template_config {
+    launch_template_specification {
+      launch_template_id = aws_launch_template.it.id
+      version            = "1"
+    }
+  }
+  target_capacity_specification {
+    default_target_capacity_type = "on-demand"
+    total_target_capacity        = 2
+  }
+}
+
 output "type" { value = aws_instance.it.instance_type }
