@@ -111,6 +111,10 @@ type Driver interface {
 	Get(ctx context.Context, name string) (Machine, error)
 	// List returns all machines of the owner, on or off, sorted by name.
 	List(ctx context.Context) ([]Machine, error)
+	// Process returns the process id of a machine's emulator, or ErrNotFound. It works without the daemon.
+	Process(name string) (int, error)
+	// Down returns an error while the daemon does not answer.
+	Down() error
 	// Stats returns the resource usage of a running machine.
 	Stats(ctx context.Context, name string) (Stats, error)
 	// Watch returns a channel that receives events until ctx is done; then it is closed. The first event is an

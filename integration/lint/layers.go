@@ -51,7 +51,7 @@ var layers = map[string][]string{
 	"core/object/tagging":      {"core/errs"},
 	"core/object/storageclass": {"core/errs"},
 	// The agent connects the records in the store with the machines and networks of the host.
-	"core/agent": {"core/errs", "core/iam", "core/compute", "core/network", "core/tags", "core/chunk", "core/errs", "hypervisor", "hypervisor/image", "hypervisor/nbd", "netfw", "netfw/imds", "core/controlstore", "storage/kv"},
+	"core/agent": {"core/errs", "core/iam", "core/compute", "core/network", "core/tags", "core/chunk", "core/errs", "hypervisor", "hypervisor/fence", "hypervisor/image", "hypervisor/nbd", "netfw", "netfw/imds", "core/controlstore", "storage/kv"},
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},
 
@@ -86,6 +86,7 @@ var layers = map[string][]string{
 	"hypervisor/libvirt":   {"hypervisor"},
 	"hypervisor/hypertest": {"hypervisor"},
 	"hypervisor/image":     {"hypervisor"},
+	"hypervisor/fence":     {},
 	"hypervisor/nbd":       {},
 	"hypervisor/tinyimage": {},
 

@@ -1,0 +1,174 @@
+// Package fence makes the kernel stop processes when a lease ends, whatever has become of the program that held the lease.
+//
+// A small process, the keeper, has a pipe for each guarded process. The pipe is set up so that the kernel sends SIGSTOP to
+// that process when it is closed (O_ASYNC and F_SETSIG in fcntl(2)). The keeper also has a timer of the kernel, which kills it
+// at the end of the lease (timer_create(2)). So no code has to run for the processes to stop.
+//
+// # Guarantees
+//
+//   - A guarded process does not run after the deadline, even if the server or the keeper is killed, stopped or starved.
+//   - Only a keeper continues a process, so that cannot happen after the deadline either.
+//   - A server that restarts before the deadline finds its keeper, and the processes notice nothing.
+//   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and goes on while the machine sleeps.
+//
+// # Dependencies
+//
+// The package knows no machines and no store. It needs Linux, and the right to signal the processes.
+package fence
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// ErrExpired means that the deadline has passed.
+var ErrExpired = errors.New("fence: the lease has ended")
+
+// callLimit is how long the keeper may take to answer.
+const callLimit = 5 * time.Second
+
+// Now returns the time since the boot of this machine.
+func Now() time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &t) // fails only for unknown clocks
+	return time.Duration(t.Nano())
+}
+
+// Fence is the server's side. It starts the keeper when the first process is guarded. It is safe for concurrent use.
+type Fence struct {
+	folder  string
+	command []string
+
+	mu       sync.Mutex
+	deadline time.Duration
+	child    *exec.Cmd // the last keeper that this process has started
+}
+
+// New returns a Fence whose deadline has passed. The keeper's socket is in folder; command is a program that calls Keep.
+func New(folder string, command ...string) *Fence { return &Fence{folder: folder, command: command} }
+
+// Extend sets the deadline, on the clock of Now. It does not continue processes that were stopped.
+func (f *Fence) Extend(ctx context.Context, deadline time.Duration) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.deadline = deadline
+	c, err := f.dial(ctx, false)
+	if absent(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return c.Close()
+}
+
+// Guard guards a process for the rest of its life. Then it calls check, and continues the process unless check fails or the
+// lease has ended at any time since before check was called.
+func (f *Fence) Guard(ctx context.Context, pid int, check func() error) error {
+	f.mu.Lock()
+	c, err := f.dial(ctx, true)
+	f.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if err := call(c, request{Guard: pid}); err != nil {
+		return err
+	}
+	if err := check(); err != nil {
+		return err
+	}
+	return call(c, request{Continue: pid}) // the same connection, so the same keeper
+}
+
+func absent(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED)
+}
+
+// dial connects to the keeper and tells it the deadline. f.mu must be held.
+func (f *Fence) dial(ctx context.Context, start bool) (net.Conn, error) {
+	if Now() >= f.deadline {
+		return nil, ErrExpired
+	}
+	if start {
+		if err := os.MkdirAll(f.folder, 0o700); err != nil {
+			return nil, err
+		}
+	}
+	dir, err := os.Open(f.folder)
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	socket := fmt.Sprintf("/proc/self/fd/%d/socket", dir.Fd()) // the folder's own path may be too long for a socket
+	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	if start && absent(err) {
+		if err := f.start(socket); err != nil {
+			return nil, fmt.Errorf("fence: start the keeper: %w", err)
+		}
+		c, err = new(net.Dialer).DialContext(ctx, "unix", socket)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("fence: %w", err)
+	}
+	if err := call(c, request{Deadline: f.deadline}); err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+func (f *Fence) start(socket string) error {
+	if f.child != nil { // it no longer listens
+		_ = f.child.Process.Kill()
+		_ = f.child.Wait()
+		f.child = nil
+	}
+	_ = os.Remove(socket) // if it stays, Listen says so
+	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
+	if err != nil {
+		return err
+	}
+	defer l.Close()
+	l.SetUnlinkOnClose(false)
+	file, err := l.File()
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	cmd := exec.Command(f.command[0], f.command[1:]...)
+	cmd.Stdin, cmd.Dir, cmd.Env, cmd.SysProcAttr = file, "/", []string{}, &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	f.child = cmd
+	return nil
+}
+
+func call(c net.Conn, r request) error {
+	var problem string
+	if err := errors.Join(c.SetDeadline(time.Now().Add(callLimit)), json.NewEncoder(c).Encode(r), json.NewDecoder(c).Decode(&problem)); err != nil {
+		return fmt.Errorf("fence: the keeper does not answer: %w", err)
+	}
+	if problem != "" {
+		return fmt.Errorf("fence: %s", problem)
+	}
+	return nil
+}
+
+// Stopped reports whether a process is stopped by a signal.
+func Stopped(pid int) bool {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return bytes.HasPrefix(stat[bytes.LastIndexByte(stat, ')')+1:], []byte(" T"))
+}

@@ -1,0 +1,88 @@
+package fence
+
+import (
+	"errors"
+	"os"
+	"os/exec"
+	"syscall"
+	"testing"
+	"time"
+)
+
+func TestMain(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == "keep" {
+		panic(Keep(os.Stdin))
+	}
+	os.Exit(m.Run())
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func allow() error { return nil }
+
+// guarded returns a process that is guarded for an hour.
+func guarded(t *testing.T) (*Fence, int) {
+	t.Parallel()
+	f, victim := New(t.TempDir(), "/proc/self/exe", "keep"), exec.Command("sleep", "600")
+	must(t, victim.Start())
+	t.Cleanup(func() {
+		for _, c := range []*exec.Cmd{victim, f.child} {
+			if c != nil {
+				_, _ = c.Process.Kill(), c.Wait()
+			}
+		}
+	})
+	if err := f.Guard(t.Context(), victim.Process.Pid, allow); !errors.Is(err, ErrExpired) {
+		t.Fatalf("without a lease: %v", err)
+	}
+	must(t, f.Extend(t.Context(), Now()+time.Hour))
+	must(t, f.Guard(t.Context(), victim.Process.Pid, allow))
+	return f, victim.Process.Pid
+}
+
+func awaitStop(t *testing.T, pid int) {
+	t.Helper()
+	for end := Now() + time.Minute; !Stopped(pid); time.Sleep(5 * time.Millisecond) {
+		if Now() > end {
+			t.Fatal("the process still runs")
+		}
+	}
+}
+
+func TestStopsAtTheDeadlineThoughTheKeeperHangs(t *testing.T) {
+	f, pid := guarded(t)
+	deadline := Now() + 4*time.Second
+	must(t, New(f.folder).Extend(t.Context(), deadline)) // as after a restart of the server
+	must(t, f.child.Process.Signal(syscall.SIGSTOP))
+	awaitStop(t, pid)
+	late := Now() - deadline
+	if t.Logf("stopped %v after the deadline", late); late < 0 {
+		t.Error("too early")
+	}
+}
+
+// A server may hang between its check and the signal, and get a new lease meanwhile.
+func TestCheckOfAnEndedLeaseDoesNotCount(t *testing.T) {
+	f, pid := guarded(t)
+	moved := errors.New("it runs elsewhere")
+	err := f.Guard(t.Context(), pid, func() error {
+		must(t, f.child.Process.Kill())
+		_ = f.child.Wait()
+		awaitStop(t, pid)
+		if err := f.Guard(t.Context(), pid, func() error { return moved }); !errors.Is(err, moved) {
+			t.Errorf("with a new keeper: %v", err)
+		}
+		return nil
+	})
+	if err == nil || !Stopped(pid) {
+		t.Fatalf("the process was continued: %v", err)
+	}
+	if must(t, f.Guard(t.Context(), pid, allow)); Stopped(pid) {
+		t.Error("the process was not continued")
+	}
+}
