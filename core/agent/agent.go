@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -18,6 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/hypervisor/fence"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -68,11 +70,23 @@ type Config struct {
 	StopGrace, RebootGrace, TerminateGrace time.Duration
 	// SweepEvery is the interval at which unused files, machines and network devices are looked for.
 	SweepEvery time.Duration
+
+	// Address returns the IP address by which other hosts reach this one; "" while the server is alone.
+	Address func() string
+	// Lease is how long fenced guests run on without the cluster, and Keeper the command that calls fence.Keep.
+	Lease  time.Duration
+	Keeper []string
 }
 
 func (c *Config) setDefaults() {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Address == nil {
+		c.Address = func() string { return "" }
+	}
+	if c.Lease == 0 {
+		c.Lease = DefaultLease
 	}
 	if c.Overcommit == 0 {
 		c.Overcommit = 16
@@ -115,6 +129,10 @@ type Agent struct {
 	creates, restores, uploads *semaphore.Weighted
 	// One image is warmed at a time, and one picture taken: either may need much memory.
 	warming, screenshots *semaphore.Weighted
+
+	fence   *fence.Fence
+	leased  atomic.Bool // this process has renewed the lease
+	adopted atomic.Bool // the queue may be given work
 
 	rebooted bool            // the host was rebooted since the last registration, so its machines are to be started again
 	life     context.Context // done when the agent closes; for work that several callers wait for
@@ -169,6 +187,10 @@ func Open(ctx context.Context, c Config) (_ *Agent, err error) {
 			a.end()
 		}
 	}()
+	a.fence = fence.New(filepath.Join(c.Folder, "fence"), c.Keeper...)
+	if err := a.holdLease(ctx); err != nil {
+		return nil, fmt.Errorf("agent: lease of the host: %w", err)
+	}
 	if err := a.exportSnapshots(background); err != nil {
 		return nil, fmt.Errorf("agent: socket for snapshots: %w", err)
 	}
@@ -176,6 +198,7 @@ func Open(ctx context.Context, c Config) (_ *Agent, err error) {
 	if err := sub.Start(ctx); err != nil {
 		return nil, err
 	}
+	a.adopted.Store(true)
 	sub.List = func(ctx context.Context) error { return a.enqueueAll(ctx, a.queue.addNow) } // machines are adopted only once
 	a.work.Go(func() { sub.Run(background) })
 	a.work.Go(func() { a.followMachines(background) })
@@ -209,7 +232,7 @@ func (a *Agent) registerHost(ctx context.Context) error {
 	}
 	h := compute.Host{
 		ID: a.cfg.Host, Zones: a.cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: a.cfg.Kind, State: compute.HostUp,
-		VCPUs: a.cfg.VCPUs, MemoryMiB: a.cfg.MemoryMiB, BootID: bootID(),
+		VCPUs: a.cfg.VCPUs, MemoryMiB: a.cfg.MemoryMiB, BootID: bootID(), Address: a.cfg.Address(),
 	}
 	if h.VCPUs == 0 {
 		h.VCPUs = int64(float64(have.VCPUs) * a.cfg.Overcommit)
@@ -254,6 +277,11 @@ func (a *Agent) consolePath(id string) string { return filepath.Join(a.dir(id), 
 
 // enqueueChanged enqueues the instances and volumes whose assignments a commit has written.
 func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
+	for _, row := range ev.Deletes {
+		if id, ok := compute.BoundTo(a.cfg.Host, row); ok && a.leased.Load() { // it may have gone to another host
+			a.queue.addNow(id)
+		}
+	}
 	for _, p := range ev.Puts {
 		if id, ok := compute.BoundTo(a.cfg.Host, p.Key); ok {
 			a.queue.addNow(id)
@@ -308,7 +336,7 @@ func (a *Agent) enqueueAll(ctx context.Context, add func(id string)) error {
 // later changes are reported by the watches of the store and of the hypervisor.
 func isAsDesired(i *compute.Instance, m hypervisor.State) bool {
 	return i.State == compute.Running && i.Desired == compute.Running && i.Reboots == i.Rebooted && m == hypervisor.StateRunning &&
-		i.Imaging == "" && !hasDiskWork(i)
+		i.Imaging == "" && i.MoveTo == "" && !hasDiskWork(i)
 }
 
 // followMachines enqueues the instances whose machines change.

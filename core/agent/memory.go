@@ -52,7 +52,7 @@ func (a *Agent) hibernate(ctx context.Context, i *compute.Instance) error {
 		return err
 	}
 	a.log.Error("an instance cannot hibernate and is shut down", "instance", i.ID, "err", err)
-	if err := errors.Join(a.dropMemory(i.ID), a.hv.Resume(ctx, i.ID)); err != nil {
+	if err := errors.Join(a.dropMemory(i.ID), a.resume(ctx, i)); err != nil {
 		return err
 	}
 	return a.stopGently(ctx, i)

@@ -36,6 +36,7 @@ func (a *Agent) metadata(ctx context.Context, vpc, iface string) (*imds.Instance
 		BlockDevices: map[string]string{"ami": i.RootName, "root": i.RootName},
 		Disabled:     i.Metadata.Endpoint == "disabled", TokenRequired: i.Metadata.Tokens == "required", HopLimit: i.Metadata.HopLimit,
 		TagsEnabled: i.Metadata.Tags == "enabled", Role: a.role(ctx, i), CanHibernate: i.CanHibernate,
+		PlacementGroup: i.Placement.Name, Partition: i.Placement.Partition,
 	}
 	for n := range i.Disks {
 		if n > 0 { // EC2's names, without /dev/

@@ -41,7 +41,7 @@ func (a *Agent) reconcile(ctx context.Context, id string) error {
 	if volume, ok := strings.CutSuffix(id, uploadSuffix); ok {
 		return a.queue.idle(id, func() error { return a.upload(ctx, volume) })
 	}
-	i, err := a.cfg.Compute.Get(ctx, a.cfg.Host, id)
+	i, err := a.cfg.Compute.Assigned(ctx, a.cfg.Host, id)
 	if err != nil {
 		return err
 	}
@@ -49,11 +49,20 @@ func (a *Agent) reconcile(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
+	if i != nil && i.Host == a.cfg.Host && i.Fenced && !i.Force && on(m) && m.State == hypervisor.StatePaused {
+		if err := a.guard(ctx, i); err != nil { // it may have just arrived, and the driver resumes a guest to shut it down
+			return err
+		}
+	}
 	switch {
 	case i == nil:
 		return a.clear(ctx, id, m)
+	case i.Host != a.cfg.Host:
+		return a.receive(ctx, i, m)
 	case i.Desired == compute.Terminated:
 		return a.terminate(ctx, i, m)
+	case i.MoveTo != "" && i.State != compute.Stopping:
+		return a.move(ctx, i, m)
 	case i.Imaging != "":
 		return a.restartForImage(ctx, i, m)
 	case hasDiskWork(i) && !on(m):
@@ -93,7 +102,7 @@ func (a *Agent) checkRunning(ctx context.Context, i *compute.Instance, m *hyperv
 		case hypervisor.ReasonIOError:
 			err := a.queue.idle(i.ID, func() error {
 				sleep(ctx, lookEvery) // the error may stay
-				return a.hv.Resume(ctx, i.ID)
+				return a.resume(ctx, i)
 			})
 			return errors.Join(err, a.changeDisks(ctx, i, true))
 		}
@@ -101,7 +110,7 @@ func (a *Agent) checkRunning(ctx context.Context, i *compute.Instance, m *hyperv
 	if i.Reboots > i.Rebooted {
 		return a.reboot(ctx, i)
 	}
-	return a.changeDisks(ctx, i, true)
+	return errors.Join(a.guard(ctx, i), a.changeDisks(ctx, i, true))
 }
 
 // reportStopped reports that a machine that should run does not, or starts it again after a reboot of the host. What is
@@ -280,7 +289,7 @@ func (a *Agent) clear(ctx context.Context, id string, m *hypervisor.Machine) err
 }
 
 func (a *Agent) report(ctx context.Context, i *compute.Instance, s compute.Observation) error {
-	s.Boot = i.Boot
+	s.Boot, s.Host = i.Boot, a.cfg.Host
 	return a.cfg.Compute.Report(ctx, i.Account, i.ID, s)
 }
 

@@ -57,7 +57,7 @@ func (a *Agent) start(ctx context.Context, i *compute.Instance, m *hypervisor.Ma
 		return err
 	}
 	took.done("plug")
-	if err := a.hv.Resume(ctx, i.ID); err != nil {
+	if err := a.resume(ctx, i); err != nil {
 		return err
 	}
 	took.done("resume")

@@ -26,6 +26,7 @@ type change struct {
 	deltas  map[string]int64
 	limits  map[string]int64 // limits of the counters that grow
 	hosts   []schedule.Host  // read on first use
+	groups  []*openGroup
 }
 
 func (s *Service) begin(v kv.View, b *kv.Batch, account string) *change {
@@ -50,30 +51,16 @@ func (c *change) put(before *Instance, rev kv.Index, after *Instance) error {
 		c.add(string(instancesRow(after.Account)), 1, c.s.cfg.Quotas.Instances)
 	}
 	if after.active() && !wasActive {
-		h := c.host(after.Host)
-		if h == nil {
-			return noCapacity(after, "its host is gone")
-		}
 		c.add(string(vcpusRow(after.Account)), int64(after.VCPUs), c.s.cfg.Quotas.VCPUs)
-		c.add(string(usedVCPUsRow(after.Host)), int64(after.VCPUs), h.VCPUs)
-		c.add(string(usedMemoryRow(after.Host)), int64(after.MemoryMiB), h.MemoryMiB)
 	}
 	if wasActive && !after.active() {
 		c.add(string(vcpusRow(after.Account)), -int64(after.VCPUs), 0)
-		c.add(string(usedVCPUsRow(after.Host)), -int64(after.VCPUs), 0)
-		c.add(string(usedMemoryRow(after.Host)), -int64(after.MemoryMiB), 0)
 	}
-	if after.State == Terminated {
-		if before == nil || before.State == Terminated {
-			return nil
-		}
+	if after.State == Terminated && before != nil && before.State != Terminated {
 		c.add(string(instancesRow(after.Account)), -1, 0)
 		c.b.Put(terminatedRow(after.Changed, after.Account, after.ID), nil)
-		c.b.Delete(assignmentRow(after.Host, after.ID))
-		return nil
 	}
-	c.b.Put(assignmentRow(after.Host, after.ID), schema.Encode(&assignment{Account: after.Account, Boot: after.Boot}))
-	return nil
+	return c.place(before, after)
 }
 
 // putOnce writes a row that several parts of a commit may ask for with the same value. The store refuses a batch that has a
@@ -107,6 +94,10 @@ func (c *change) finish() error {
 			c.b.IfCounterAtMost([]byte(row), limit)
 		}
 		c.b.Add([]byte(row), c.deltas[row])
+	}
+	for _, g := range c.groups {
+		c.b.IfRevision(groupRow(c.account, g.ID), g.rev)
+		c.b.Put(groupRow(c.account, g.ID), schema.Encode(&g.PlacementGroup))
 	}
 	if c.nets != nil {
 		c.nets.Flush()
@@ -175,44 +166,12 @@ func (c *change) loadHosts() error {
 		vcpus, err := counter(c.v, usedVCPUsRow(h.ID))
 		mib, err2 := counter(c.v, usedMemoryRow(h.ID))
 		c.hosts = append(c.hosts, schedule.Host{
-			ID: h.ID, Zones: h.Zones, Architecture: h.Architecture, Up: h.State == HostUp, VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB,
-			UsedVCPUs: vcpus, UsedMiB: mib,
+			ID: h.ID, Zones: h.Zones, Architecture: h.Architecture, Up: h.State == HostUp && !h.Removed, VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB,
+			UsedVCPUs: vcpus, UsedMiB: mib, Hypervisor: h.Hypervisor, Cordoned: h.Cordoned, Draining: h.Draining,
+			Silent: c.s.cfg.Silent != nil && c.s.cfg.Silent(h.ID),
 		})
 		return errors.Join(err, err2)
 	})
-}
-
-// pickHost chooses the best host for an instance and reserves capacity on it.
-func (c *change) pickHost(i *Instance) error {
-	if err := c.loadHosts(); err != nil {
-		return err
-	}
-	r := requirements(i)
-	n, err := schedule.Pick(c.hosts, r)
-	if err != nil {
-		return noCapacity(i, err.Error())
-	}
-	c.hosts[n].Take(r)
-	i.Host = c.hosts[n].ID
-	return nil
-}
-
-// reserveOnHost reserves capacity for an instance on the host that has its disks.
-func (c *change) reserveOnHost(i *Instance) error {
-	h := c.host(i.Host)
-	if h == nil {
-		return noCapacity(i, "its host is gone")
-	}
-	r := requirements(i)
-	if _, err := schedule.Pick([]schedule.Host{*h}, r); err != nil {
-		return noCapacity(i, err.Error())
-	}
-	h.Take(r)
-	return nil
-}
-
-func requirements(i *Instance) schedule.Request {
-	return schedule.Request{Zone: i.Zone, Architecture: i.Architecture, VCPUs: int64(i.VCPUs), MemoryMiB: int64(i.MemoryMiB)}
 }
 
 func noCapacity(i *Instance, why string) error {

@@ -192,6 +192,9 @@ func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, 
 		if p, _, err = findSnapshot(v, account, id); err == nil {
 			row = p.row()
 		}
+	case ids.PlacementGroup:
+		row = groupRow(account, id)
+		_, err = v.Get(row)
 	case ids.ExportImageTask:
 		row = exportRow(account, id)
 		_, err = v.Get(row)

@@ -25,3 +25,12 @@ func (s *Service) Known() int {
 }
 
 func (s *Service) EmptyBin(ctx context.Context, now time.Time) error { return s.emptyBin(ctx, now) }
+
+// DrainOnce does at once what the coordinator does for a draining host at each tick.
+func (s *Service) DrainOnce(ctx context.Context, host string) error {
+	h, err := s.Host(ctx, host)
+	if err != nil {
+		return err
+	}
+	return s.drain(ctx, h)
+}

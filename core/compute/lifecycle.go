@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Start starts stopped instances, each on the host that has its disks.
+// Start starts stopped instances.
 func (s *Service) Start(ctx context.Context, account string, ids []string) ([]Move, error) {
 	return s.changeAll(ctx, "compute.Start", account, ids, func(c *change, i *Instance) (bool, error) {
 		changed, err := i.start(c.now)
@@ -17,7 +17,7 @@ func (s *Service) Start(ctx context.Context, account string, ids []string) ([]Mo
 		if !i.hasRoot() {
 			return false, noRoot(i)
 		}
-		if err := c.reserveOnHost(i); err != nil {
+		if err := c.placeStart(i); err != nil {
 			return false, err
 		}
 		return true, c.network().StartInstance(i.ID)
@@ -78,26 +78,27 @@ func (s *Service) Report(ctx context.Context, account, id string, sight Observat
 		}
 		before := *i
 		c := s.begin(v, b, account)
-		if !i.observe(c.now, sight) {
-			return nil
-		}
-		switch {
-		case i.State == before.State:
-		case i.State == Terminated:
-			if err := c.network().ReleaseInstance(i.ID); err != nil {
-				return err
-			}
-			if err := c.releaseVolumes(i); err != nil {
-				return err
-			}
-		case i.State == Stopped:
-			if err := c.network().StopInstance(i.ID); err != nil {
-				return err
-			}
+		if changed, err := c.observe(i, sight); err != nil || !changed {
+			return err
 		}
 		if err := c.put(&before, rev, i); err != nil {
 			return err
 		}
 		return c.finish()
 	})
+}
+
+// observe applies an observation to an instance, its network and its volumes.
+func (c *change) observe(i *Instance, sight Observation) (changed bool, err error) {
+	before := i.State
+	switch changed = i.observe(c.now, sight); i.State {
+	case before:
+	case Terminated:
+		if err = c.network().ReleaseInstance(i.ID); err == nil {
+			err = c.releaseVolumes(i)
+		}
+	case Stopped:
+		err = c.network().StopInstance(i.ID)
+	}
+	return changed, err
 }

@@ -71,6 +71,44 @@ type Instance struct {
 	Reason    Reason `msg:"re"`
 	Changed   int64  `msg:"ch,omitempty"` // when State last changed, unix milliseconds
 	TransText string `msg:"tt,omitempty"` // StateTransitionReason
+
+	// Among several hosts.
+	Placement   Placement `msg:"pg,omitzero"`
+	Fenced      bool      `msg:"fe,omitempty"` // its guest runs only while its host has a lease
+	MoveTo      string    `msg:"mt,omitempty"` // the host that it is moving to
+	MoveNumber  uint32    `msg:"mu,omitempty"` // tells one move from the next
+	MoveError   string    `msg:"me,omitempty"` // why it could not move, for the operator
+	FailedDrain int64     `msg:"fd,omitempty"` // the Host.Drained of a drain that does not try it again
+	Restart     bool      `msg:"rt,omitempty"` // it is stopping only to move
+}
+
+// Placement is the placement group of an instance.
+type Placement struct {
+	Group     string `msg:"g"`
+	Name      string `msg:"n"`
+	Partition int    `msg:"p,omitempty"` // from 1
+}
+
+// IsZero reports whether there is no group.
+func (p Placement) IsZero() bool { return p == Placement{} }
+
+// PlacementGroup keeps instances together or apart. What is a rack in EC2 is a host here.
+type PlacementGroup struct {
+	ID         string  `msg:"id"`
+	Name       string  `msg:"na"`
+	Strategy   string  `msg:"st"`           // cluster, spread or partition
+	Level      string  `msg:"lv,omitempty"` // of a spread: host or rack
+	Partitions int     `msg:"pa,omitempty"`
+	Instances  int     `msg:"in,omitempty"` // that are not terminated
+	Zone       string  `msg:"az,omitempty"` // of the instances of a cluster group
+	Places     []Place `msg:"pl,omitempty"`
+}
+
+// Place says how many instances of a group have room on a host.
+type Place struct {
+	Host      string `msg:"h"`
+	Partition int    `msg:"p,omitempty"`
+	Instances int    `msg:"n"`
 }
 
 // Disk is a disk of an instance.
@@ -209,11 +247,25 @@ type Host struct {
 	Zones        []string `msg:"az"`
 	Architecture string   `msg:"ar"`
 	Hypervisor   string   `msg:"hy"` // libvirt, test or off
-	State        string   `msg:"st"` // up, or down with Problem
+	State        string   `msg:"st"` // up, lost, or down with Problem
 	Problem      string   `msg:"pb,omitempty"`
 	VCPUs        int64    `msg:"vc"` // that instances may use in total, with overcommit
 	MemoryMiB    int64    `msg:"mm"`
 	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
+	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single machine
+
+	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
+	Cordoned bool  `msg:"co,omitempty"` // it gets no further instances
+	Draining bool  `msg:"dg,omitempty"` // and its instances leave
+	Removed  bool  `msg:"rm,omitempty"` // it never comes back
+	Drained  int64 `msg:"dt,omitempty"` // when the last drain was asked for
+	Lost     int64 `msg:"lt,omitempty"` // when its lease last ended
+}
+
+// lease is the lease of a host. Each revision of its row is a renewal.
+type lease struct {
+	Millis  int64 `msg:"m"`
+	Expired bool  `msg:"x,omitempty"`
 }
 
 // assignment is the row that tells a host of an instance. It is written with every change of the desired state.

@@ -26,9 +26,11 @@ const (
 	rowInstance    = "compute.i" // <account><instance>
 	rowExport      = "compute.j" // <account><task, or image that is stored>: Export
 	rowBlockSum    = "compute.k" // <snapshot><index>: SHA-256 of a block that was put into a pending snapshot
+	rowLease       = "compute.l" // <host>
 	rowImage       = "compute.m" // <image>
 	rowName        = "compute.n" // <account><image name>: image id
 	rowGone        = "compute.o" // <time><account><instance>: terminated instances, by the time when they are to be removed
+	rowGroup       = "compute.p" // <account>i<group>: PlacementGroup; <account>n<name>: its id
 	rowCopy        = "compute.q" // <snapshot>: assignment of a copy that is to be made
 	rowFree        = "compute.r" // written to wake the work that frees chunks
 	rowSnapshot    = "compute.s" // <snapshot>
@@ -62,7 +64,12 @@ func copyRow(id string) []byte           { return []byte(rowCopy + id) }
 func settingsRow(account string) []byte  { return []byte(rowSettings + account) }
 func unusedImageRow(image string) []byte { return []byte(rowUnusedImage + image) }
 
+func leaseRow(host string) []byte              { return []byte(rowLease + host) }
+func groupRow(account, id string) []byte       { return []byte(rowGroup + account + "i" + id) }
+func groupNameRow(account, name string) []byte { return []byte(rowGroup + account + "n" + name) }
+
 // Rows of an account's counters.
+func groupsRow(account string) []byte    { return []byte(rowCounter + account + "/groups") }
 func instancesRow(account string) []byte { return []byte(rowCounter + account + "/instances") }
 func volumesRow(account string) []byte   { return []byte(rowCounter + account + "/volumes") }
 func snapshotsRow(account string) []byte { return []byte(rowCounter + account + "/snapshots") }
@@ -92,6 +99,15 @@ const schema controlstore.Schema = 1
 // reader has the methods that a view and a store have in common.
 type reader interface {
 	Get(key []byte) (kv.Value, error)
+}
+
+// getRecord decodes a row. It returns kv.ErrNotFound if there is none.
+func getRecord(r reader, row []byte, into msgp.Unmarshaler) (kv.Index, error) {
+	v, err := r.Get(row)
+	if err != nil {
+		return 0, err
+	}
+	return v.Revision, schema.Decode(v.Data, into)
 }
 
 // getInstance reads an instance of an account. It returns kv.ErrNotFound if there is none.

@@ -27,6 +27,7 @@ type RunInput struct {
 	Key              string
 	Profile          *Profile // the caller has checked that its role may be passed
 	Zone             string
+	Placement        Placement          // the group by its id or its name
 	Interfaces       []InterfaceRequest // at least one; the first is the primary interface
 	UserData         []byte
 	Disks            []DiskRequest
@@ -145,6 +146,9 @@ func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Princ
 		// The host is chosen before anything else is reserved, so that instances for which there is no capacity can be
 		// left out. The subnet determines the availability zone.
 		if i.Zone, err = s.zoneOf(account, in); err != nil {
+			return nil, err
+		}
+		if err := c.joinGroup(&i, in.Placement); err != nil {
 			return nil, err
 		}
 		if err := c.pickHost(&i); err != nil {

@@ -71,6 +71,8 @@ type Config struct {
 	Console func(ctx context.Context, host, instance string, most int) (Console, error)
 	// Screenshot gets a JPEG picture of an instance's display from its host, or nothing if it has none.
 	Screenshot func(ctx context.Context, host, instance string, wake bool) ([]byte, error)
+	// Silent reports whether a host does not answer at the moment. It may be nil.
+	Silent func(host string) bool
 	// Visible is how long terminated instances stay visible; 0 means an hour.
 	Visible time.Duration
 }
@@ -149,6 +151,8 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	s.coordinate(background, func(ctx context.Context) { s.follow(ctx, rowExport, s.runExports) })
 	s.coordinate(background, func(ctx context.Context) { s.follow(ctx, rowCopy, s.runCopies) })
 	s.coordinate(background, func(ctx context.Context) { s.follow(ctx, rowFree, s.freeChunks) })
+	s.coordinate(background, s.watchLeases)
+	s.coordinate(background, s.tendHosts)
 	return s, nil
 }
 

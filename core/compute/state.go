@@ -42,6 +42,8 @@ const (
 	ReasonHibernate     = "Client.UserInitiatedHibernate"
 	ReasonGuestShutdown = "Client.InstanceInitiatedShutdown"
 	ReasonInternal      = "Server.InternalError"
+	ReasonScheduledStop = "Server.ScheduledStop"
+	ReasonNoCapacity    = "Server.InsufficientInstanceCapacity"
 )
 
 // reason returns a StateReason. EC2 repeats the code in the message.
@@ -69,7 +71,7 @@ func (i *Instance) start(now time.Time) (changed bool, err error) {
 		return false, nil
 	case Stopped:
 		i.enter(Pending, now)
-		i.Desired, i.Force = Running, false
+		i.Desired, i.Force, i.Fenced, i.Restart = Running, false, false, false
 		for n := range i.Disks {
 			if d := &i.Disks[n]; i.Hibernated && d.Plugged == i.Boot { // it keeps its spare port
 				d.Plugged++
@@ -91,23 +93,23 @@ func (i *Instance) stop(now time.Time, force bool) (changed bool, err error) {
 		i.dropMemory()
 		return true, nil
 	}
-	switch i.State {
-	case Running:
+	switch {
+	case i.State == Running, i.State == Stopping && i.Restart:
 		if i.NoStop {
 			return false, errs.New(errs.Invalid, OperationNotPermitted,
 				"The instance '%s' may not be stopped. Modify its 'disableApiStop' instance attribute and try again.", i.ID).On(i.ID)
 		}
 		i.enter(Stopping, now)
-		i.Desired, i.Force = Stopped, force
+		i.Desired, i.Force, i.Restart, i.MoveTo = Stopped, force, false, ""
 		i.Reason, i.TransText = reason(ReasonUserShutdown, "User initiated shutdown"), userInitiated(now)
 		return true, nil
-	case Stopping:
+	case i.State == Stopping:
 		if force && !i.Force {
 			i.Force = true
 			return true, nil
 		}
 		return false, nil
-	case Stopped:
+	case i.State == Stopped:
 		return false, nil
 	}
 	return false, incorrectState(i, "stopped")
@@ -147,7 +149,7 @@ func (i *Instance) terminate(now time.Time, force bool) (changed bool, err error
 
 // shutDown begins the termination.
 func (i *Instance) shutDown(now time.Time, why Reason, text string) {
-	i.Desired = Terminated
+	i.Desired, i.Restart, i.MoveTo = Terminated, false, ""
 	i.Reason, i.TransText = why, text
 	i.enter(ShuttingDown, now)
 }
@@ -167,11 +169,13 @@ const (
 	SeenGone                           // nothing of the instance is left on the host
 	SeenHibernated                     // the machine stopped as requested, and its memory is saved
 	SeenImaged                         // the guest was shut down for the image that Text names, and is as desired again
+	SeenFenced                         // the guest stops when the lease of its host ends
 )
 
 // Observation is what a host reports of an instance's machine.
 type Observation struct {
 	Seen    Observed
+	Host    string // that reports; ignored if the instance has left it
 	Boot    uint32 // the start that it belongs to; late observations of an earlier start are ignored
 	Reboots uint32 // for SeenRebooted
 	Text    string // for SeenFailed and SeenCrashed: the cause, as the owner may read it
@@ -179,17 +183,20 @@ type Observation struct {
 
 // observe is the transition that an observation causes.
 func (i *Instance) observe(now time.Time, s Observation) (changed bool) {
-	if s.Boot != i.Boot && s.Seen != SeenGone || i.State == Terminated {
+	if s.Boot != i.Boot && s.Seen != SeenGone || i.State == Terminated || s.Host != "" && s.Host != i.Host {
 		return false
 	}
 	switch s.Seen {
 	case SeenRunning:
-		if i.State != Pending || i.Desired != Running {
+		if i.State != Pending || i.Desired != Running || i.MoveTo != "" {
 			return false
 		}
 		i.enter(Running, now)
 		i.Ran, i.Hibernated, i.Reason = true, false, Reason{} // removes the reason of a delay
 		return true
+	case SeenFenced:
+		changed, i.Fenced = !i.Fenced, true
+		return changed
 	case SeenRebooted:
 		if s.Reboots <= i.Rebooted {
 			return false
@@ -221,6 +228,10 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 		}
 		i.enter(Stopped, now)
 		i.Ran = true
+		if i.Restart {
+			_, _ = i.start(now) // a stopped instance can always start
+			i.TransText = ReasonScheduledStop
+		}
 		return true
 	case Pending, Running:
 	default:
@@ -255,7 +266,7 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 
 // markStopped stops an instance for which no stop was requested.
 func (i *Instance) markStopped(now time.Time, why Reason) {
-	i.Desired = Stopped
+	i.Desired, i.MoveTo = Stopped, ""
 	i.Reason, i.TransText = why, why.Code
 	i.Ran = true
 	i.enter(Stopped, now)

@@ -415,8 +415,8 @@ func (z *FastLaunch) Msgsize() (s int) {
 func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(15)
+	var zb0001Mask uint16 /* 15 bits */
 	_ = zb0001Mask
 	if z.Problem == "" {
 		zb0001Len--
@@ -425,6 +425,30 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.BootID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.Address == "" {
+		zb0001Len--
+		zb0001Mask |= 0x200
+	}
+	if z.Cordoned == false {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.Draining == false {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.Removed == false {
+		zb0001Len--
+		zb0001Mask |= 0x1000
+	}
+	if z.Drained == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000
+	}
+	if z.Lost == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -464,6 +488,36 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "bi"
 			o = append(o, 0xa2, 0x62, 0x69)
 			o = msgp.AppendString(o, z.BootID)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "ad"
+			o = append(o, 0xa2, 0x61, 0x64)
+			o = msgp.AppendString(o, z.Address)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "co"
+			o = append(o, 0xa2, 0x63, 0x6f)
+			o = msgp.AppendBool(o, z.Cordoned)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "dg"
+			o = append(o, 0xa2, 0x64, 0x67)
+			o = msgp.AppendBool(o, z.Draining)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "rm"
+			o = append(o, 0xa2, 0x72, 0x6d)
+			o = msgp.AppendBool(o, z.Removed)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+			// string "dt"
+			o = append(o, 0xa2, 0x64, 0x74)
+			o = msgp.AppendInt64(o, z.Drained)
+		}
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+			// string "lt"
+			o = append(o, 0xa2, 0x6c, 0x74)
+			o = msgp.AppendInt64(o, z.Lost)
 		}
 	}
 	return
@@ -562,6 +616,42 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "BootID")
 				return
 			}
+		case "ad":
+			z.Address, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Address")
+				return
+			}
+		case "co":
+			z.Cordoned, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Cordoned")
+				return
+			}
+		case "dg":
+			z.Draining, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Draining")
+				return
+			}
+		case "rm":
+			z.Removed, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Removed")
+				return
+			}
+		case "dt":
+			z.Drained, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Drained")
+				return
+			}
+		case "lt":
+			z.Lost, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Lost")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -580,7 +670,7 @@ func (z *Host) Msgsize() (s int) {
 	for za0001 := range z.Zones {
 		s += msgp.StringPrefixSize + len(z.Zones[za0001])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Architecture) + 3 + msgp.StringPrefixSize + len(z.Hypervisor) + 3 + msgp.StringPrefixSize + len(z.State) + 3 + msgp.StringPrefixSize + len(z.Problem) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.BootID)
+	s += 3 + msgp.StringPrefixSize + len(z.Architecture) + 3 + msgp.StringPrefixSize + len(z.Hypervisor) + 3 + msgp.StringPrefixSize + len(z.State) + 3 + msgp.StringPrefixSize + len(z.Problem) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.BootID) + 3 + msgp.StringPrefixSize + len(z.Address) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 
@@ -1605,8 +1695,8 @@ func (z *Import) Msgsize() (s int) {
 func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(46)
-	var zb0001Mask uint64 /* 46 bits */
+	zb0001Len := uint32(53)
+	var zb0001Mask uint64 /* 53 bits */
 	_ = zb0001Mask
 	if z.LaunchIndex == 0 {
 		zb0001Len--
@@ -1719,6 +1809,34 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.TransText == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000000000
+	}
+	if z.Placement.IsZero() {
+		zb0001Len--
+		zb0001Mask |= 0x400000000000
+	}
+	if z.Fenced == false {
+		zb0001Len--
+		zb0001Mask |= 0x800000000000
+	}
+	if z.MoveTo == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1000000000000
+	}
+	if z.MoveNumber == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2000000000000
+	}
+	if z.MoveError == "" {
+		zb0001Len--
+		zb0001Mask |= 0x4000000000000
+	}
+	if z.FailedDrain == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000000000000
+	}
+	if z.Restart == false {
+		zb0001Len--
+		zb0001Mask |= 0x10000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -1973,6 +2091,65 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "tt"
 			o = append(o, 0xa2, 0x74, 0x74)
 			o = msgp.AppendString(o, z.TransText)
+		}
+		if (zb0001Mask & 0x400000000000) == 0 { // if not omitted
+			// string "pg"
+			o = append(o, 0xa2, 0x70, 0x67)
+			// check for omitted fields
+			zb0004Len := uint32(3)
+			var zb0004Mask uint8 /* 3 bits */
+			_ = zb0004Mask
+			if z.Placement.Partition == 0 {
+				zb0004Len--
+				zb0004Mask |= 0x4
+			}
+			// variable map header, size zb0004Len
+			o = append(o, 0x80|uint8(zb0004Len))
+
+			// skip if no fields are to be emitted
+			if zb0004Len != 0 {
+				// string "g"
+				o = append(o, 0xa1, 0x67)
+				o = msgp.AppendString(o, z.Placement.Group)
+				// string "n"
+				o = append(o, 0xa1, 0x6e)
+				o = msgp.AppendString(o, z.Placement.Name)
+				if (zb0004Mask & 0x4) == 0 { // if not omitted
+					// string "p"
+					o = append(o, 0xa1, 0x70)
+					o = msgp.AppendInt(o, z.Placement.Partition)
+				}
+			}
+		}
+		if (zb0001Mask & 0x800000000000) == 0 { // if not omitted
+			// string "fe"
+			o = append(o, 0xa2, 0x66, 0x65)
+			o = msgp.AppendBool(o, z.Fenced)
+		}
+		if (zb0001Mask & 0x1000000000000) == 0 { // if not omitted
+			// string "mt"
+			o = append(o, 0xa2, 0x6d, 0x74)
+			o = msgp.AppendString(o, z.MoveTo)
+		}
+		if (zb0001Mask & 0x2000000000000) == 0 { // if not omitted
+			// string "mu"
+			o = append(o, 0xa2, 0x6d, 0x75)
+			o = msgp.AppendUint32(o, z.MoveNumber)
+		}
+		if (zb0001Mask & 0x4000000000000) == 0 { // if not omitted
+			// string "me"
+			o = append(o, 0xa2, 0x6d, 0x65)
+			o = msgp.AppendString(o, z.MoveError)
+		}
+		if (zb0001Mask & 0x8000000000000) == 0 { // if not omitted
+			// string "fd"
+			o = append(o, 0xa2, 0x66, 0x64)
+			o = msgp.AppendInt64(o, z.FailedDrain)
+		}
+		if (zb0001Mask & 0x10000000000000) == 0 { // if not omitted
+			// string "rt"
+			o = append(o, 0xa2, 0x72, 0x74)
+			o = msgp.AppendBool(o, z.Restart)
 		}
 	}
 	return
@@ -2400,6 +2577,87 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "TransText")
 				return
 			}
+		case "pg":
+			var zb0008 uint32
+			zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Placement")
+				return
+			}
+			if zb0008 > z26707251limitMaps {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			for zb0008 > 0 {
+				zb0008--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Placement")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "g":
+					z.Placement.Group, bts, err = msgp.ReadStringBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Placement", "Group")
+						return
+					}
+				case "n":
+					z.Placement.Name, bts, err = msgp.ReadStringBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Placement", "Name")
+						return
+					}
+				case "p":
+					z.Placement.Partition, bts, err = msgp.ReadIntBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Placement", "Partition")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Placement")
+						return
+					}
+				}
+			}
+		case "fe":
+			z.Fenced, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Fenced")
+				return
+			}
+		case "mt":
+			z.MoveTo, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MoveTo")
+				return
+			}
+		case "mu":
+			z.MoveNumber, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MoveNumber")
+				return
+			}
+		case "me":
+			z.MoveError, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "MoveError")
+				return
+			}
+		case "fd":
+			z.FailedDrain, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "FailedDrain")
+				return
+			}
+		case "rt":
+			z.Restart, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Restart")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2424,7 +2682,7 @@ func (z *Instance) Msgsize() (s int) {
 	for za0001 := range z.Disks {
 		s += z.Disks[za0001].Msgsize()
 	}
-	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransText)
+	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransText) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize
 	return
 }
 
@@ -2627,6 +2885,428 @@ func (z *MetadataOptions) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *MetadataOptions) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Tokens) + 2 + msgp.IntSize + 2 + msgp.StringPrefixSize + len(z.Endpoint) + 2 + msgp.StringPrefixSize + len(z.IPv6) + 2 + msgp.StringPrefixSize + len(z.Tags)
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z Place) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Partition == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "h"
+		o = append(o, 0xa1, 0x68)
+		o = msgp.AppendString(o, z.Host)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendInt(o, z.Partition)
+		}
+		// string "n"
+		o = append(o, 0xa1, 0x6e)
+		o = msgp.AppendInt(o, z.Instances)
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Place) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "h":
+			z.Host, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Host")
+				return
+			}
+		case "p":
+			z.Partition, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Partition")
+				return
+			}
+		case "n":
+			z.Instances, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Instances")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z Place) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Host) + 2 + msgp.IntSize + 2 + msgp.IntSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z Placement) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.Partition == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "g"
+		o = append(o, 0xa1, 0x67)
+		o = msgp.AppendString(o, z.Group)
+		// string "n"
+		o = append(o, 0xa1, 0x6e)
+		o = msgp.AppendString(o, z.Name)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "p"
+			o = append(o, 0xa1, 0x70)
+			o = msgp.AppendInt(o, z.Partition)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Placement) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "g":
+			z.Group, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Group")
+				return
+			}
+		case "n":
+			z.Name, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Name")
+				return
+			}
+		case "p":
+			z.Partition, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Partition")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z Placement) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Group) + 2 + msgp.StringPrefixSize + len(z.Name) + 2 + msgp.IntSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *PlacementGroup) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(8)
+	var zb0001Mask uint8 /* 8 bits */
+	_ = zb0001Mask
+	if z.Level == "" {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.Partitions == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.Instances == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	if z.Zone == "" {
+		zb0001Len--
+		zb0001Mask |= 0x40
+	}
+	if z.Places == nil {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "id"
+		o = append(o, 0xa2, 0x69, 0x64)
+		o = msgp.AppendString(o, z.ID)
+		// string "na"
+		o = append(o, 0xa2, 0x6e, 0x61)
+		o = msgp.AppendString(o, z.Name)
+		// string "st"
+		o = append(o, 0xa2, 0x73, 0x74)
+		o = msgp.AppendString(o, z.Strategy)
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "lv"
+			o = append(o, 0xa2, 0x6c, 0x76)
+			o = msgp.AppendString(o, z.Level)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "pa"
+			o = append(o, 0xa2, 0x70, 0x61)
+			o = msgp.AppendInt(o, z.Partitions)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "in"
+			o = append(o, 0xa2, 0x69, 0x6e)
+			o = msgp.AppendInt(o, z.Instances)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
+			// string "az"
+			o = append(o, 0xa2, 0x61, 0x7a)
+			o = msgp.AppendString(o, z.Zone)
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "pl"
+			o = append(o, 0xa2, 0x70, 0x6c)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Places)))
+			for za0001 := range z.Places {
+				// check for omitted fields
+				zb0002Len := uint32(3)
+				var zb0002Mask uint8 /* 3 bits */
+				_ = zb0002Mask
+				if z.Places[za0001].Partition == 0 {
+					zb0002Len--
+					zb0002Mask |= 0x2
+				}
+				// variable map header, size zb0002Len
+				o = append(o, 0x80|uint8(zb0002Len))
+
+				// skip if no fields are to be emitted
+				if zb0002Len != 0 {
+					// string "h"
+					o = append(o, 0xa1, 0x68)
+					o = msgp.AppendString(o, z.Places[za0001].Host)
+					if (zb0002Mask & 0x2) == 0 { // if not omitted
+						// string "p"
+						o = append(o, 0xa1, 0x70)
+						o = msgp.AppendInt(o, z.Places[za0001].Partition)
+					}
+					// string "n"
+					o = append(o, 0xa1, 0x6e)
+					o = msgp.AppendInt(o, z.Places[za0001].Instances)
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *PlacementGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "id":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "na":
+			z.Name, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Name")
+				return
+			}
+		case "st":
+			z.Strategy, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Strategy")
+				return
+			}
+		case "lv":
+			z.Level, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Level")
+				return
+			}
+		case "pa":
+			z.Partitions, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Partitions")
+				return
+			}
+		case "in":
+			z.Instances, bts, err = msgp.ReadIntBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Instances")
+				return
+			}
+		case "az":
+			z.Zone, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Zone")
+				return
+			}
+		case "pl":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Places")
+				return
+			}
+			if zb0002 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Places) >= int(zb0002) {
+				z.Places = (z.Places)[:zb0002]
+			} else {
+				z.Places = make([]Place, zb0002)
+			}
+			for za0001 := range z.Places {
+				var zb0003 uint32
+				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Places", za0001)
+					return
+				}
+				if zb0003 > z26707251limitMaps {
+					err = msgp.ErrLimitExceeded
+					return
+				}
+				for zb0003 > 0 {
+					zb0003--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Places", za0001)
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "h":
+						z.Places[za0001].Host, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Places", za0001, "Host")
+							return
+						}
+					case "p":
+						z.Places[za0001].Partition, bts, err = msgp.ReadIntBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Places", za0001, "Partition")
+							return
+						}
+					case "n":
+						z.Places[za0001].Instances, bts, err = msgp.ReadIntBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Places", za0001, "Instances")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Places", za0001)
+							return
+						}
+					}
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *PlacementGroup) Msgsize() (s int) {
+	s = 1 + 3 + msgp.StringPrefixSize + len(z.ID) + 3 + msgp.StringPrefixSize + len(z.Name) + 3 + msgp.StringPrefixSize + len(z.Strategy) + 3 + msgp.StringPrefixSize + len(z.Level) + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Zone) + 3 + msgp.ArrayHeaderSize
+	for za0001 := range z.Places {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.Places[za0001].Host) + 2 + msgp.IntSize + 2 + msgp.IntSize
+	}
 	return
 }
 
@@ -3248,5 +3928,85 @@ func (z *assignment) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z assignment) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Account) + 2 + msgp.Uint32Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z lease) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.Expired == false {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "m"
+		o = append(o, 0xa1, 0x6d)
+		o = msgp.AppendInt64(o, z.Millis)
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "x"
+			o = append(o, 0xa1, 0x78)
+			o = msgp.AppendBool(o, z.Expired)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *lease) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "m":
+			z.Millis, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Millis")
+				return
+			}
+		case "x":
+			z.Expired, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Expired")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z lease) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.BoolSize
 	return
 }

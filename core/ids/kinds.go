@@ -27,7 +27,7 @@ var kinds = map[Kind]Names{
 	KeyPair:               {"key-pair", "InvalidKeyPair.Malformed", "InvalidKeyPair.NotFound", "key pair"},
 	Fleet:                 {"fleet", "InvalidFleetId.Malformed", "InvalidFleetId.NotFound", "fleet ID"},
 	LaunchTemplate:        {"launch-template", "InvalidLaunchTemplateId.Malformed", "InvalidLaunchTemplateId.NotFound", "launch template ID"},
-	PlacementGroup:        {"", "InvalidParameterValue", "InvalidPlacementGroup.Unknown", "placement group"},
+	PlacementGroup:        {"placement-group", "InvalidParameterValue", "InvalidPlacementGroup.Unknown", "placement group"},
 	Volume:                {"volume", "InvalidParameterValue", "InvalidVolume.NotFound", "volume"},
 	Snapshot:              {"snapshot", "InvalidSnapshotID.Malformed", "InvalidSnapshot.NotFound", "snapshot"},
 	IAMProfileAssociation: {"", "InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound", "association ID"},

@@ -25,6 +25,7 @@ type Invitation struct {
 // Cluster is the cluster as one member sees it. A server that is alone has no members.
 type Cluster struct {
 	Members       []Member `json:"members"`
+	Hosts         []Host   `json:"hosts,omitempty"`   // not known without a majority
 	Problem       string   `json:"problem,omitempty"` // why this member cannot answer requests
 	Tolerates     int      `json:"tolerates"`         // members that may fail now without stopping writes
 	Exposed       int      `json:"exposed"`           // partitions whose replicas the ring puts on one machine
@@ -52,16 +53,52 @@ type Member struct {
 	Bytes       int64    `json:"bytes"`
 }
 
+// Host is a member that runs instances.
+type Host struct {
+	ID           string         `json:"id"`
+	Name         string         `json:"name"`
+	Address      string         `json:"address"`
+	Zones        []string       `json:"zones"`
+	Architecture string         `json:"architecture"`
+	Hypervisor   string         `json:"hypervisor"`
+	State        string         `json:"state"` // up, lost, or down with Problem
+	Problem      string         `json:"problem,omitempty"`
+	Cordoned     bool           `json:"cordoned"`
+	Draining     bool           `json:"draining"`
+	VCPUs        int64          `json:"vcpus"`
+	UsedVCPUs    int64          `json:"usedVcpus"`
+	MemoryMiB    int64          `json:"memoryMiB"`
+	UsedMiB      int64          `json:"usedMiB"`
+	Volumes      int            `json:"volumes"`
+	Instances    []HostInstance `json:"instances"`
+}
+
+// HostInstance is an instance of a host. Other hosts are named by their ids.
+type HostInstance struct {
+	ID         string `json:"id"`
+	State      string `json:"state"`
+	RecoversOn string `json:"recoversOn,omitempty"` // if its host is lost now
+	MovesTo    string `json:"movesTo,omitempty"`
+	MoveError  string `json:"moveError,omitempty"`
+}
+
 // MemberChange is a change of a member.
 type MemberChange struct {
-	Verb   string `json:"verb"`   // drain, remove or promote; with Plan also join
+	Verb   string `json:"verb"`   // cordon, drain, remove or promote; with Plan also join
 	Member string `json:"member"` // name, address or id
 	Force  bool   `json:"force,omitempty"`
 	Plan   bool   `json:"plan,omitempty"` // change nothing
 
+	InstancesOnly bool `json:"instancesOnly,omitempty"` // a drain leaves votes and blobs
+
 	// For a join.
 	Zone   string  `json:"zone,omitempty"`
 	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 is that of the largest device
+}
+
+// HostOnly reports whether the change leaves the votes and the blobs of the member.
+func (c MemberChange) HostOnly() bool {
+	return c.Verb == "cordon" || c.Verb == "drain" && c.InstancesOnly
 }
 
 // MemberPlan is what a change moves, and what is left afterwards.
@@ -71,6 +108,9 @@ type MemberPlan struct {
 	Bytes  int64 `json:"bytes"`  // an estimate
 	Voters int   `json:"voters"` // of the control shard
 	Copies int   `json:"copies"` // of each blob
+
+	Instances int `json:"instances"` // that the member has
+	Volumes   int `json:"volumes"`
 }
 
 const clusterPath = "/admin/v1/cluster"

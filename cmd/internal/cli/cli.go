@@ -91,7 +91,7 @@ func (p *program) root() *cobra.Command {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w: %w; see %s --help", errUsage, err, c.CommandPath())
 	})
-	root.AddCommand(p.serve(), p.env(), p.ring(), p.cluster(), p.admin(), p.image(), p.repair(), p.backup(), p.restore(), p.version())
+	root.AddCommand(p.serve(), p.env(), p.ring(), p.cluster(), p.admin(), p.image(), p.repair(), p.backup(), p.restore(), p.version(), p.fence())
 	return root
 }
 

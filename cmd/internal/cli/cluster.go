@@ -22,14 +22,16 @@ func (p *program) cluster() *cobra.Command {
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	addRemoteFlags(c)
-	var force bool
+	var force, instancesOnly bool
 	change := func(verb, short string) *cobra.Command {
 		return &cobra.Command{Use: verb + " MEMBER", Short: short, Args: args(1, "MEMBER"), RunE: func(c *cobra.Command, a []string) error {
-			return p.changeMember(c, adminapi.MemberChange{Verb: verb, Member: a[0], Force: force})
+			return p.changeMember(c, adminapi.MemberChange{Verb: verb, Member: a[0], Force: force, InstancesOnly: instancesOnly})
 		}}
 	}
 	remove := change("remove", "Forget a member that is drained or lost")
 	remove.Flags().BoolVar(&force, "force", false, "the member does not answer and is lost for good")
+	drain := change("drain", "Move the instances, the votes and the blobs of a member to the others")
+	drain.Flags().BoolVar(&instancesOnly, "instances-only", false, "move only instances and volumes, as before a reboot")
 	plan := &cobra.Command{
 		Use: "plan drain|remove|promote MEMBER", Short: "Show what a change would move, and change nothing", Args: args(2, "VERB MEMBER"),
 		RunE: func(c *cobra.Command, a []string) error {
@@ -45,8 +47,8 @@ func (p *program) cluster() *cobra.Command {
 	join.Flags().Float64Var(&joining.Weight, "weight", 0, "size of its disk in `GiB`; that of the largest device if not given")
 	plan.AddCommand(join)
 	c.AddCommand(p.clusterToken(), p.clusterStatus(), plan, remove, p.clusterRecover(),
-		change("drain", "Move the votes and the blobs of a member to the others"),
-		change("promote", "Give a member that was drained or long away its votes and its share of blobs again"))
+		drain, change("cordon", "Give a host no further instances"),
+		change("promote", "Give a member that was cordoned, drained or long away its share of the work again"))
 	return c
 }
 
@@ -120,6 +122,7 @@ func printCluster(w io.Writer, c adminapi.Cluster) {
 		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%v\t%d\t%s\t%s\n", m.Name, m.Address, m.State, m.Votes, m.Leads, m.Devices, m.Blobs, m.Version, health)
 	}
 	_ = t.Flush()
+	printHosts(w, c.Hosts)
 	switch fmt.Fprintln(w); {
 	case c.Problem != "":
 		fmt.Fprintf(w, "This member answers no requests: %s\n", c.Problem)
@@ -148,8 +151,13 @@ func (p *program) changeMember(c *cobra.Command, change adminapi.MemberChange) e
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, about %d MiB.\nAfterwards: %d voters, and %d copies of each blob.\n",
-		change.Verb, change.Member, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Copies)
+	if change.HostOnly() || plan.Instances+plan.Volumes > 0 {
+		fmt.Fprintf(p.out, "%s has %d instances and %d volumes.\n", change.Member, plan.Instances, plan.Volumes)
+	}
+	if !change.HostOnly() {
+		fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, about %d MiB.\nAfterwards: %d voters, and %d copies of each blob.\n",
+			change.Verb, change.Member, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Copies)
+	}
 	if change.Plan {
 		fmt.Fprintln(p.out, "Nothing was changed.")
 	} else {

@@ -15,6 +15,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,6 +54,8 @@ type Config struct {
 	MemberName      string
 	MemberZone      string
 	ElectionTimeout time.Duration
+	HostLease       time.Duration
+	HostZone        string
 
 	LibvirtSocket  string        // path of libvirtd's socket
 	HostPrefix     string        // prefix for the names of taps, namespaces and nftables tables on the host
@@ -131,6 +134,7 @@ func Default() Config {
 
 		PublicAddresses: []string{"100.65.0.0/16"},
 		ElectionTimeout: 500 * time.Millisecond,
+		HostLease:       20 * time.Second,
 
 		LibvirtSocket:  "/var/run/libvirt/libvirt-sock",
 		HostPrefix:     "au",
@@ -297,6 +301,10 @@ func (c *Config) validateMachines() error {
 		return fmt.Errorf("store-copies: %d is not 1 or 3", c.StoreCopies)
 	case c.StoreCopies == 3 && c.Join != "":
 		return errors.New("store-copies: in a cluster the other members have the copies")
+	case c.HostLease < 5*time.Second || c.HostLease > time.Hour:
+		return fmt.Errorf("host-lease: %v is not between 5s and 1h", c.HostLease)
+	case c.HostZone != "" && !slices.Contains(c.ZoneNames(), c.HostZone):
+		return fmt.Errorf("host-zone: %q is none of %v", c.HostZone, c.ZoneNames())
 	case c.ElectionTimeout < 200*time.Millisecond || c.ElectionTimeout > 30*time.Second:
 		return fmt.Errorf("election-timeout: %v is not between 200ms and 30s", c.ElectionTimeout)
 	case CheckClusterAddress(c.ClusterAddress) != nil:

@@ -42,7 +42,7 @@ func (d *Dir) Log() string { return filepath.Join(d.path, "store-log") }
 func (d *Dir) Used() bool { return d.Started() || d.hasStore() }
 
 // sharedFiles are the files beside the node key that are the same on all members.
-func sharedFiles() []string { return []string{"tls/ca.pem", "tls/ca.key"} }
+func sharedFiles() []string { return []string{"tls/ca.pem", "tls/ca.key", "instance-identity.pem"} }
 
 // SharedFiles returns the files that a new member gets.
 func (d *Dir) SharedFiles() (map[string][]byte, error) {

@@ -99,6 +99,11 @@ func (b *backend) Cluster(ctx context.Context) (c adminapi.Cluster, err error) {
 		}
 		c.Members = append(c.Members, shown)
 	}
+	if c.Problem == "" {
+		if c.Hosts, err = (*Server)(b).hosts(ctx, roster); err != nil {
+			c.Problem = err.Error()
+		}
+	}
 	return c, nil
 }
 
@@ -123,6 +128,9 @@ func (b *backend) ChangeMember(ctx context.Context, c adminapi.MemberChange) (p 
 	if c.Verb == "join" && c.Plan {
 		return s.planJoin(ctx, c)
 	}
+	if c.HostOnly() {
+		return s.changeHostOnly(ctx, c)
+	}
 	to, ok := map[string]cluster.State{"drain": cluster.Draining, "remove": cluster.Removed, "promote": cluster.Active}[c.Verb]
 	if !ok {
 		return p, errs.New(errs.Invalid, "", "%q is no change of a member: drain, remove and promote are", c.Verb)
@@ -146,6 +154,12 @@ func (b *backend) ChangeMember(ctx context.Context, c adminapi.MemberChange) (p 
 		}
 		return err
 	})
+	if err == nil && to != cluster.Active {
+		p.Instances, p.Volumes, err = s.hostLoad(ctx, id)
+	}
+	if err == nil && !c.Plan {
+		err = s.changeHost(ctx, id, c.Verb)
+	}
 	if err != nil || c.Plan {
 		return p, controlstore.Failed("admin.cluster", err)
 	}
@@ -183,6 +197,9 @@ func (s *Server) checkChange(ctx context.Context, m cluster.Member, to cluster.S
 	}
 	if err := s.member.node.Load().Check(ctx); err != nil {
 		return err
+	}
+	if instances, volumes, err := s.hostLoad(ctx, m.ID); err != nil || instances+volumes > 0 {
+		return cmp.Or(err, refuse(fmt.Sprintf("still has %d instances and %d volumes; see aureole cluster status", instances, volumes)))
 	}
 	for _, shard := range s.store.Engine().Status() {
 		if slices.Contains(shard.Voters, m.ID) {

@@ -55,11 +55,12 @@ func (s *Server) openCompute(ctx context.Context) error {
 		Visible: s.cfg.TerminatedFor, Types: typesOf(s.types), Keys: keyPair,
 	}
 	c.Disabled, c.Console, c.Screenshot, c.KMS = s.noHost, s.console, s.screenshot, s.keys
+	c.Silent = s.silent
 	if s.compute, err = compute.Open(ctx, c); err != nil {
 		return err
 	}
 	s.onClose("instances", func() error { s.compute.Close(); return nil })
-	return nil
+	return s.removeFormerHosts(ctx)
 }
 
 // ec2ZoneID returns the id of an availability zone, such as use1-az1 for us-east-1a. It is the same for all accounts.

@@ -78,9 +78,7 @@ func (s *Server) join(ctx context.Context) error {
 	if m == nil && s.cfg.Join == "" {
 		return nil
 	}
-	if s.member.joined = m == nil || len(m.Seeds) > 0; s.member.joined && s.RunsMachines() {
-		return errors.New("only the first member of a cluster can run guests so far; start this one with --hypervisor off")
-	}
+	s.member.joined = m == nil || len(m.Seeds) > 0
 	s.onClose("listener for members", func() error {
 		if s.member.listener == nil {
 			return nil
@@ -136,6 +134,11 @@ func (s *Server) openCluster(ctx context.Context) error {
 }
 
 func (s *Server) openNode() (*cluster.Node, error) {
+	if !s.member.joined { // so that all hosts get the same one
+		if _, err := s.instanceIdentity(); err != nil {
+			return nil, err
+		}
+	}
 	secret, err := s.dir.NodeKey()
 	files, ferr := s.dir.SharedFiles()
 	if err = errors.Join(err, ferr); err != nil {

@@ -34,6 +34,8 @@ type machines struct {
 	tried  bool            // there was at least one try to open it
 	since  time.Time       // time of the first try
 
+	identity sync.Mutex // the key for identity documents is made once
+
 	stop context.CancelFunc
 	work sync.WaitGroup
 }
@@ -207,6 +209,10 @@ func (s *Server) openAgent(ctx context.Context, folder string) (_ *agent.Agent, 
 		Host: s.dir.ID(), Zones: s.cfg.ZoneNames(), Region: s.cfg.Region, Folder: folder, Store: s.store, Compute: s.compute,
 		Network: s.networks, Hypervisor: driver, Objects: s.images, Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor,
 		MemoryMiB: s.cfg.HostMemory >> 20, Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
+		Address: s.hostAddress, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
+	}
+	if s.cfg.HostZone != "" {
+		c.Zones = []string{s.cfg.HostZone}
 	}
 	switch s.cfg.Hypervisor {
 	case "libvirt":
@@ -266,6 +272,8 @@ func (s *Server) hostServices() []netfw.Service {
 // instanceIdentity returns the key and the certificate for identity documents of instances. They are made once and then
 // kept, so that the certificate stays valid for those who trust it.
 func (s *Server) instanceIdentity() (*imds.Identity, error) {
+	s.machines.identity.Lock()
+	defer s.machines.identity.Unlock()
 	b, err := os.ReadFile(s.dir.InstanceIdentity())
 	if err == nil {
 		return imds.ParseIdentity(b)

@@ -1,0 +1,57 @@
+package cli
+
+import (
+	"fmt"
+	"io"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/hypervisor/fence"
+)
+
+// fence is the process that a server starts for the guests that other hosts may take over.
+func (p *program) fence() *cobra.Command {
+	return &cobra.Command{Use: "fence", Hidden: true, Args: args(0, ""), RunE: func(*cobra.Command, []string) error { return fence.Keep(p.in) }}
+}
+
+func printHosts(w io.Writer, hosts []adminapi.Host) {
+	if len(hosts) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, "HOST\tZONE\tHYPERVISOR\tVCPUS\tMEMORY MiB\tINSTANCES\tRECOVERABLE\tVOLUMES\tSTATE")
+	var notes []string
+	for _, h := range hosts {
+		zone, state, recoverable := "all", h.State, 0
+		if len(h.Zones) == 1 {
+			zone = h.Zones[0]
+		}
+		switch {
+		case h.Problem != "":
+			state += ": " + h.Problem
+		case h.Draining && len(h.Instances)+h.Volumes == 0:
+			state += ", drained"
+		case h.Draining:
+			state += ", draining"
+		case h.Cordoned:
+			state += ", cordoned"
+		}
+		for _, i := range h.Instances {
+			if i.RecoversOn != "" {
+				recoverable++
+			}
+			if h.Draining && i.MovesTo == "" && i.MoveError != "" {
+				notes = append(notes, fmt.Sprintf("%s stays on %s: %s", i.ID, h.Name, i.MoveError))
+			}
+		}
+		fmt.Fprintf(t, "%s\t%s\t%s %s\t%d/%d\t%d/%d\t%d\t%d\t%d\t%s\n", h.Name, zone, h.Hypervisor, h.Architecture,
+			h.UsedVCPUs, h.VCPUs, h.UsedMiB, h.MemoryMiB, len(h.Instances), recoverable, h.Volumes, state)
+	}
+	_ = t.Flush()
+	for _, note := range notes {
+		fmt.Fprintln(w, note)
+	}
+}

@@ -1,0 +1,199 @@
+package compute_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/network"
+)
+
+func noError(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// openHosts returns a cloud with three hosts, each with room for some instances.
+func openHosts(t testing.TB, places int64) *cloud {
+	c := open(t, 0, 0, compute.DefaultQuotas())
+	for n := range 3 {
+		_, err := c.SetHost(t.Context(), compute.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
+			Hypervisor: "test", State: compute.HostUp, VCPUs: 2 * places, MemoryMiB: 1 << 20})
+		noError(t, err)
+	}
+	return c
+}
+
+func TestPlacementGroupsUnderRaces(t *testing.T) {
+	for _, want := range []struct {
+		group            compute.PlacementGroup
+		instances, hosts int
+	}{
+		{compute.PlacementGroup{Name: "g", Strategy: "spread"}, 3, 3},
+		{compute.PlacementGroup{Name: "g", Strategy: "cluster"}, 12, 1},
+		{compute.PlacementGroup{Name: "g", Strategy: "partition", Partitions: 2}, 12, 2},
+	} {
+		c := openHosts(t, 20)
+		_, err := c.CreatePlacementGroup(t.Context(), c.who.AccountID, want.group, nil)
+		noError(t, err)
+		var work sync.WaitGroup
+		for range 6 {
+			work.Go(func() {
+				in := c.input(1, 2)
+				in.Placement.Name = "g"
+				if _, err := c.Run(t.Context(), c.who, in); err != nil && errs.ReasonOf(err) != compute.NoCapacity {
+					t.Error(err)
+				}
+			})
+		}
+		work.Wait()
+		all, err := c.Instances(t.Context(), c.who.AccountID)
+		noError(t, err)
+		partitions := map[string]int{}
+		for _, i := range all {
+			if p, ok := partitions[i.Host]; ok && p != i.Placement.Partition {
+				t.Errorf("two partitions on %s", i.Host)
+			}
+			partitions[i.Host] = i.Placement.Partition
+		}
+		if len(all) != want.instances || len(partitions) != want.hosts {
+			t.Errorf("%s: %d instances on %v", want.group.Strategy, len(all), partitions)
+		}
+	}
+}
+
+// A lease does not end early, and a host is up again only by what it has read with a lease.
+func TestLease(t *testing.T) {
+	t.Parallel()
+	c, ctx := openHosts(t, 1), t.Context()
+	get := func() *compute.HostUse {
+		h, err := c.Host(ctx, host)
+		noError(t, err)
+		return h
+	}
+	before, began := get(), time.Now()
+	noError(t, c.RenewLease(ctx, host, 7*time.Second, true))
+	noError(t, c.RenewLease(ctx, host, time.Millisecond, false)) // a restart with another setting
+	for ; !get().Expired; time.Sleep(50 * time.Millisecond) {
+		if time.Since(began) > 2*time.Minute {
+			t.Fatal("the lease does not end")
+		}
+	}
+	if time.Since(began) < 7*time.Second {
+		t.Errorf("the lease ended after %v", time.Since(began))
+	}
+	expired := get()
+	noError(t, c.RenewLease(ctx, host, time.Hour, true))
+	_, err := c.SetHost(ctx, before.Host)
+	noError(t, err)
+	noError(t, c.SetHostState(ctx, before, ""))
+	noError(t, c.SetHostState(ctx, expired, ""))
+	if h := get(); h.State != compute.HostLost {
+		t.Fatalf("%+v", h)
+	}
+	if noError(t, c.SetHostState(ctx, get(), "")); get().State != compute.HostUp {
+		t.Fatalf("%+v", get())
+	}
+}
+
+// Whatever owners, operators and late hosts do in whatever order, all room is given back in the end.
+func TestMovesKeepTheBooks(t *testing.T) {
+	t.Parallel()
+	c, ctx, random := openHosts(t, 3), t.Context(), rand.New(rand.NewPCG(1, 1))
+	account := c.who.AccountID
+	_, err := c.CreatePlacementGroup(ctx, account, compute.PlacementGroup{Name: "g", Strategy: "cluster"}, nil)
+	noError(t, err)
+	in := c.input(6, 6)
+	in.Placement.Name = "g"
+	res, err := c.Run(ctx, c.who, in)
+	noError(t, err)
+	report := func(i *compute.Instance, seen compute.Observed) error {
+		return c.Report(ctx, account, i.ID, compute.Observation{Seen: seen, Boot: i.Boot, Host: i.Host})
+	}
+	moves := 0
+	for range 2000 {
+		i, h := res.Instances[random.IntN(6)], fmt.Sprint("host-", 1+random.IntN(3))
+		if now, err := c.Instance(ctx, account, i.ID); err == nil && random.IntN(4) > 0 { // or else it acts on what it saw before
+			if now.Host != i.Host {
+				moves++
+			}
+			*i = *now
+		}
+		switch random.IntN(9) {
+		case 0:
+			_, err = c.Stop(ctx, account, []string{i.ID}, false)
+		case 1:
+			_, err = c.Start(ctx, account, []string{i.ID})
+		case 2:
+			err = report(i, compute.SeenRunning)
+		case 3:
+			err = report(i, compute.SeenStopped)
+		case 4:
+			err = c.FinishMove(ctx, i)
+		case 5:
+			err = c.FailMove(ctx, i, "no")
+		case 6:
+			noError(t, c.DrainHost(ctx, h, true))
+			err = c.DrainOnce(ctx, h)
+		default:
+			err = c.CordonHost(ctx, h, false)
+		}
+		if r := errs.ReasonOf(err); r != compute.NoCapacity && r != compute.IncorrectState {
+			noError(t, err)
+		}
+	}
+	for _, i := range res.Instances {
+		_, err := c.Terminate(ctx, account, []string{i.ID})
+		noError(t, err)
+		noError(t, c.Report(ctx, account, i.ID, compute.Observation{Seen: compute.SeenGone}))
+	}
+	hosts, err := c.Hosts(ctx)
+	noError(t, err)
+	for _, h := range hosts {
+		if bound, err := c.Bound(ctx, h.ID); err != nil || len(bound) > 0 || h.UsedVCPUs != 0 || h.UsedMiB != 0 {
+			t.Errorf("%+v has %d instances: %v", h, len(bound), err)
+		}
+	}
+	groups, err := c.PlacementGroups(ctx, account)
+	if noError(t, err); len(groups[0].Places) > 0 || moves < 5 {
+		t.Errorf("after %d moves: %+v", moves, groups[0])
+	}
+	noError(t, c.DeletePlacementGroup(ctx, account, "g"))
+}
+
+// BenchmarkSchedule places and commits 5,000 instances, 20 a call, on a store of one machine. No agents run.
+func BenchmarkSchedule(b *testing.B) {
+	for _, hosts := range []int{1, 20, 21} {
+		b.Run(fmt.Sprint("hosts=", hosts), func(b *testing.B) {
+			for range b.N {
+				b.StopTimer()
+				c := open(b, 0, 0, compute.DefaultQuotas())
+				for n := range hosts {
+					_, err := c.SetHost(b.Context(), compute.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"},
+						Architecture: "x86_64", State: compute.HostUp, VCPUs: 1 << 20, MemoryMiB: 1 << 30})
+					noError(b, err)
+				}
+				in := c.input(20, 20)
+				block := netip.MustParsePrefix("10.0.0.0/16")
+				vpc, err := c.nets.CreateVPC(b.Context(), c.who.AccountID, network.VPCSpec{CIDR: block})
+				noError(b, err)
+				subnet, err := c.nets.CreateSubnet(b.Context(), c.who.AccountID, network.SubnetSpec{VPC: vpc.ID, CIDR: block})
+				noError(b, err)
+				in.Interfaces[0].Subnet = subnet.ID
+				b.StartTimer()
+				for range 250 {
+					_, err := c.Run(b.Context(), c.who, in)
+					noError(b, err)
+				}
+			}
+			b.ReportMetric(float64(5000*b.N)/b.Elapsed().Seconds(), "instances/s")
+		})
+	}
+}
