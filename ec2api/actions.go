@@ -33,8 +33,12 @@ func retired(name string) action {
 // computeActions returns the actions for instances and images.
 func (s *Server) computeActions() []action {
 	return []action{
-		withTemplates(handle("RunInstances", s.runInstances)).partly("no IPv6, placement groups or spot"),
+		withTemplates(handle("RunInstances", s.runInstances)).partly("no IPv6 or spot"),
 		handle("DescribeInstances", s.describeInstances),
+		handle("CreatePlacementGroup", s.createPlacementGroup).partly("cluster, spread and partition; a host counts as a rack"),
+		handle("DeletePlacementGroup", s.deletePlacementGroup),
+		handle("DescribePlacementGroups", s.describePlacementGroups),
+		handle("ModifyInstancePlacement", s.modifyInstancePlacement).partly("no dedicated hosts"),
 		handle("DescribeInstanceStatus", s.describeInstanceStatus),
 		handle("StartInstances", s.startInstances),
 		handle("StopInstances", s.stopInstances),
@@ -277,7 +281,7 @@ const emptyQuestions = `
 	DescribeMacModificationTasks DescribeManagedPrefixLists DescribeMovingAddresses DescribeNatGateways
 	DescribeNetworkInsightsAccessScopeAnalyses DescribeNetworkInsightsAccessScopes DescribeNetworkInsightsAnalyses
 	DescribeNetworkInsightsPaths DescribeNetworkInterfacePermissions DescribeNetworkingFlexCostAllocationPolicies
-	DescribeNetworkingFlexCostAllocationPolicyAssociations DescribeOutpostLags DescribePlacementGroups DescribePrefixLists
+	DescribeNetworkingFlexCostAllocationPolicyAssociations DescribeOutpostLags DescribePrefixLists
 	DescribePublicIpv4Pools DescribeReplaceRootVolumeTasks DescribeReservedInstances DescribeReservedInstancesListings
 	DescribeReservedInstancesModifications DescribeReservedInstancesOfferings DescribeRouteServerEndpoints
 	DescribeRouteServerPeers DescribeRouteServers DescribeScheduledInstanceAvailability DescribeScheduledInstances

@@ -33,6 +33,10 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 				}
 			}
 		}
+	case kind == "placement-group": // so does this one
+		if g, _ := s.placementGroup(ctx, c, id, ""); g != nil {
+			return kind, g.Name
+		}
 	case kind == "instance" && strings.HasPrefix(id, "iip-assoc-"):
 		if found, err := s.associatedInstance(ctx, c, id); err == nil {
 			return kind, found
@@ -99,6 +103,18 @@ func (s *Server) resourceFacts(ctx context.Context, c *Call, tagsOf func(id stri
 					tagged = list[i].ID
 					set("keypairtype", strings.ToLower(list[i].Type))
 				}
+			}
+		}
+		if r.kind == "placement-group" {
+			g, err := s.placementGroup(ctx, c, "", r.id)
+			if err != nil {
+				return nil, err
+			}
+			set("placementgroupname", r.id)
+			set("placementgroupstrategy", c.form.Values("Strategy")...)
+			if g != nil {
+				tagged = g.ID
+				set("placementgroupstrategy", g.Strategy)
 			}
 		}
 		have, err := tagsOf(tagged)

@@ -91,6 +91,7 @@ func TestFiltersAreComplete(t *testing.T) {
 		"DescribeFastLaunchImages":               keys(fastLaunchFilters.Fields),
 		"DescribeLaunchTemplateVersions":         keys(templateVersionFilters.Fields),
 
+		"DescribePlacementGroups":              keys(placementGroupFilters.Fields),
 		"DescribeKeyPairs":                     keys(keyPairFilters.Fields),
 		"DescribeInstanceTypes":                keys(instanceTypeFilters.Fields),
 		"DescribeInstanceTypeOfferings":        keys(offeringFilters.Fields),

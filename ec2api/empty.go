@@ -87,7 +87,6 @@ func ask(name, note string, answer func(*model.Question, *Server, *Call) (result
 var namedKinds = map[string]ids.Kind{
 	"InstanceId": ids.Instance, "ImageId": ids.Image, "VpcId": ids.VPC, "SubnetId": ids.Subnet, "GroupId": ids.SecurityGroup,
 	"SnapshotId": ids.Snapshot, "NatGatewayId": ids.NATGateway, "ImportTaskId": ids.ImportSnapshotTask,
-	"DescribePlacementGroups GroupId": ids.PlacementGroup,
 }
 
 // absentCodes maps the names of parameters to the error codes for resources that do not exist. It contains only those that
@@ -100,7 +99,6 @@ var absentCodes = map[string]string{
 	"ConnectionNotificationId":               "InvalidConnectionNotification",
 	"ConversionTaskId":                       "InvalidConversionTaskId.Malformed",
 	"CustomerGatewayId":                      "InvalidCustomerGatewayID.NotFound",
-	"DescribePlacementGroups GroupName":      "InvalidPlacementGroup.Unknown",
 	"ExportTaskId":                           "InvalidExportTaskID.NotFound",
 	"FpgaImageId":                            "InvalidFpgaImageID.NotFound",
 	"HostId":                                 "InvalidHostID.NotFound",

@@ -72,7 +72,7 @@ func (s *Server) makeForm(shown *instanceView) {
 		AmiLaunchIndex: new(i.LaunchIndex), ImageId: new(i.Image), InstanceId: new(i.ID), InstanceType: new(i.Type), KeyName: orNil(i.KeyName),
 		IamInstanceProfile: encodeProfile(i),
 		LaunchTime:         new(launched), Monitoring: &model.Monitoring{State: new(onOff(i.Monitoring))},
-		Placement:      &model.Placement{AvailabilityZone: new(i.Zone), AvailabilityZoneId: new(s.network.ZoneID(i.Zone)), GroupName: new(""), Tenancy: new("default")},
+		Placement:      s.encodePlacement(i),
 		PrivateDnsName: new(""), PublicDnsName: new(""), ProductCodes: []model.ProductCode{},
 		State: encodeState(i.State), StateTransitionReason: new(i.TransText), StateReason: encodeReason(i), Architecture: new(i.Architecture),
 		BlockDeviceMappings: encodeDisks(i), ClientToken: new(i.ClientToken), EbsOptimized: new(i.EBSOptimized), EnaSupport: new(true),

@@ -22,7 +22,7 @@ var instanceFilters = filter.Set[instanceView]{
 		"capacity-reservation-specification.capacity-reservation-target.capacity-reservation-resource-group-arn": nil,
 		"host-id": nil, "instance-lifecycle": nil, "ipv6-address": nil,
 		"kernel-id": nil, "metadata-options.http-protocol-ipv4": nil, "network-performance-options.bandwidth-weighting": nil,
-		"operator.principal": nil, "outpost-arn": nil, "placement-group-name": nil, "placement-partition-number": nil, "platform": nil,
+		"operator.principal": nil, "outpost-arn": nil, "platform": nil,
 		"product-code": nil, "product-code.type": nil, "ramdisk-id": nil, "requester-id": nil, "spot-instance-request-id": nil, "tpm-support": nil,
 
 		"capacity-reservation-specification.capacity-reservation-preference": constant[instanceView]("open"),
@@ -39,6 +39,13 @@ var instanceFilters = filter.Set[instanceView]{
 		"usage-operation":     constant[instanceView]("RunInstances"),
 		"virtualization-type": constant[instanceView]("hvm"),
 
+		"placement-group-name": func(i *instanceView) []string { return nonEmpty(i.core.Placement.Name) },
+		"placement-partition-number": func(i *instanceView) []string {
+			if i.core.Placement.Partition == 0 {
+				return nil
+			}
+			return []string{strconv.Itoa(i.core.Placement.Partition)}
+		},
 		"private-dns-name-options.enable-resource-name-dns-a-record": func(i *instanceView) []string {
 			options := i.form().PrivateDnsNameOptions
 			if options == nil {

@@ -2,6 +2,8 @@ package ec2api
 
 import (
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -108,11 +110,23 @@ func (s *statusView) reachability(of *model.InstanceStatusSummary) []string {
 	return all
 }
 
+func eventField(field func(*model.InstanceStatusEvent) string) func(*statusView) []string {
+	return func(s *statusView) (all []string) {
+		for n := range s.Events {
+			all = append(all, field(&s.Events[n]))
+		}
+		return all
+	}
+}
+
 var statusFilters = filter.Set[statusView]{Fields: map[string]func(*statusView) []string{
 	"attached-ebs-status.status": func(s *statusView) []string { return []string{model.Val(s.AttachedEbsStatus.Status)} },
 	"availability-zone-id":       func(s *statusView) []string { return nonEmpty(model.Val(s.AvailabilityZoneId)) },
-	"event.code":                 nil, "event.description": nil, "event.instance-event-id": nil,
-	"event.not-after": nil, "event.not-before": nil, "event.not-before-deadline": nil, "operator.principal": nil,
+	"event.code":                 eventField(func(e *model.InstanceStatusEvent) string { return *e.Code }),
+	"event.description":          eventField(func(e *model.InstanceStatusEvent) string { return *e.Description }),
+	"event.instance-event-id":    eventField(func(e *model.InstanceStatusEvent) string { return *e.InstanceEventId }),
+	"event.not-before":           eventField(func(e *model.InstanceStatusEvent) string { return e.NotBefore.Format("2006-01-02T15:04:05.000Z") }),
+	"event.not-after":            nil, "event.not-before-deadline": nil, "operator.principal": nil,
 	"application-status.status": nil, "performance-status.impaired-since": nil, "performance-status.remediation": nil, "performance-status.status": nil,
 	"operator.managed":             constant[statusView]("false"),
 	"availability-zone":            func(s *statusView) []string { return []string{s.core.Zone} },
@@ -130,8 +144,16 @@ const initializing = 5 * time.Second
 
 // describeInstanceStatus returns the status of running instances, and of others if the request includes them.
 func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.DescribeInstanceStatusRequest) (*model.DescribeInstanceStatusResult, error) {
+	all, err := s.cfg.Compute.Hosts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	hosts := map[string]compute.Host{}
+	for _, h := range all {
+		hosts[h.ID] = h.Host
+	}
 	status := func(yield func(statusView) bool) func(instanceView) bool {
-		return func(i instanceView) bool { return yield(s.encodeStatus(i.core, c.Time)) }
+		return func(i instanceView) bool { return yield(s.encodeStatus(i.core, hosts[i.core.Host], c.Time)) }
 	}
 	instances := s.instanceSource(ctx, c)
 	l := listing[statusView]{
@@ -159,27 +181,47 @@ func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.
 	return out, nil
 }
 
-func (s *Server) encodeStatus(i *compute.Instance, now time.Time) statusView {
+// encodeEvents returns the scheduled event of an instance whose host is drained or gone.
+func encodeEvents(i *compute.Instance, h *compute.Host) []model.InstanceStatusEvent {
+	code, text, at := "system-maintenance", "The instance moves to another host. It is restarted if it cannot move while it runs.", h.Drained
+	switch {
+	case h.Removed && h.State == compute.HostLost && i.State != compute.Terminated:
+		code, text, at = "instance-stop", "The host of the instance was lost for good.", h.Lost
+	case i.Restart:
+		code, text = "system-reboot", "The instance is restarted on another host."
+	case !h.Draining || i.State != compute.Running:
+		return nil
+	}
+	id := fmt.Sprintf("instance-event-0%.8x", sha256.Sum256(fmt.Append(nil, i.ID, at)))
+	return []model.InstanceStatusEvent{{InstanceEventId: &id, Code: new(code), Description: new(text), NotBefore: new(compute.Time(at))}}
+}
+
+func (s *Server) encodeStatus(i *compute.Instance, h compute.Host, now time.Time) statusView {
+	var since *time.Time
 	summary, detail := "not-applicable", ""
 	if i.State == compute.Running {
 		summary, detail = "ok", "passed"
 		if now.Sub(compute.Time(i.Changed)) < initializing {
 			summary, detail = "initializing", "initializing"
 		}
+		if h.State == compute.HostLost {
+			summary, detail, since = "impaired", "failed", new(compute.Time(h.Lost))
+		}
 	}
 	check := func() *model.InstanceStatusSummary {
 		out := &model.InstanceStatusSummary{Status: new(summary)}
 		if detail != "" {
-			out.Details = []model.InstanceStatusDetails{{Name: new("reachability"), Status: new(detail)}}
+			out.Details = []model.InstanceStatusDetails{{Name: new("reachability"), Status: new(detail), ImpairedSince: since}}
 		}
 		return out
 	}
 	disks := &model.EbsStatusSummary{Status: new(summary)}
 	if detail != "" {
-		disks.Details = []model.EbsStatusDetails{{Name: new("reachability"), Status: new(detail)}}
+		disks.Details = []model.EbsStatusDetails{{Name: new("reachability"), Status: new(detail), ImpairedSince: since}}
 	}
 	return statusView{core: i, InstanceStatus: model.InstanceStatus{
 		AvailabilityZone: new(i.Zone), AvailabilityZoneId: new(s.network.ZoneID(i.Zone)), AttachedEbsStatus: disks, InstanceId: new(i.ID), InstanceState: encodeState(i.State), InstanceStatus: check(), SystemStatus: check(),
+		Events: encodeEvents(i, &h),
 	}}
 }
 

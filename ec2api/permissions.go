@@ -16,7 +16,7 @@ var aboutResources = map[string]string{
 	"RunInstances": "image=ImageId subnet=SubnetId security-group=SecurityGroupId.* security-group=SecurityGroup.* key-pair=KeyName " +
 		"network-interface=NetworkInterface.*.NetworkInterfaceId subnet=NetworkInterface.*.SubnetId security-group=NetworkInterface.*.SecurityGroupId.* " +
 		"snapshot=BlockDeviceMapping.*.Ebs.SnapshotId +instance +volume +network-interface launch-template=LaunchTemplate.LaunchTemplateId " +
-		"launch-template=LaunchTemplate.LaunchTemplateName",
+		"launch-template=LaunchTemplate.LaunchTemplateName placement-group=Placement.GroupName placement-group=Placement.GroupId",
 	"StartInstances":                    "instance=InstanceId.*",
 	"StopInstances":                     "instance=InstanceId.*",
 	"RebootInstances":                   "instance=InstanceId.*",
@@ -94,6 +94,10 @@ var aboutResources = map[string]string{
 	"CreateFleet": "+fleet +instance launch-template=LaunchTemplateConfigs.*.LaunchTemplateSpecification.LaunchTemplateId " +
 		"launch-template=LaunchTemplateConfigs.*.LaunchTemplateSpecification.LaunchTemplateName " +
 		"image=LaunchTemplateConfigs.*.Overrides.*.ImageId subnet=LaunchTemplateConfigs.*.Overrides.*.SubnetId",
+
+	"CreatePlacementGroup":    "placement-group=GroupName",
+	"DeletePlacementGroup":    "placement-group=GroupName",
+	"ModifyInstancePlacement": "instance=InstanceId placement-group=GroupName placement-group=GroupId",
 
 	"CreateKeyPair": "key-pair=KeyName",
 	"ImportKeyPair": "key-pair=KeyName",

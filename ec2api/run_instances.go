@@ -34,6 +34,9 @@ func (s *Server) runInstances(ctx context.Context, c *Call, in *model.RunInstanc
 		}
 	}
 	if in.Placement != nil {
+		if run.Placement, err = decodePlacement(in.Placement.GroupId, in.Placement.GroupName, in.Placement.PartitionNumber); err != nil {
+			return nil, err
+		}
 		if run.Zone, err = s.zone(in.Placement); err != nil {
 			return nil, err
 		}
@@ -321,8 +324,6 @@ func refuseUnbuilt(in *model.RunInstancesRequest) error {
 		switch {
 		case p.Tenancy != nil && *p.Tenancy != "default":
 			return no("The tenancy %s is not built; hosts are shared.", queryerr.Clip(*p.Tenancy))
-		case model.Val(p.GroupName) != "" || p.GroupId != nil || p.PartitionNumber != nil:
-			return no("Placement groups are not built yet.")
 		case p.HostId != nil || p.Affinity != nil || p.HostResourceGroupArn != nil || p.SpreadDomain != nil:
 			return no("Dedicated hosts are not built.")
 		}

@@ -118,6 +118,11 @@ func (v *CreateNetworkInterfaceRequest) Common() Common {
 }
 
 // Common returns the parameters that mean the same in every action.
+func (v *CreatePlacementGroupRequest) Common() Common {
+	return Common{TagSpecifications: v.TagSpecifications, DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
 func (v *CreateRestoreImageTaskRequest) Common() Common {
 	return Common{TagSpecifications: v.TagSpecifications, DryRun: v.DryRun}
 }
@@ -199,6 +204,11 @@ func (v *DeleteNetworkAclEntryRequest) Common() Common {
 
 // Common returns the parameters that mean the same in every action.
 func (v *DeleteNetworkInterfaceRequest) Common() Common {
+	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DeletePlacementGroupRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
 }
 
@@ -360,6 +370,11 @@ func (v *DescribeNetworkInterfaceAttributeRequest) Common() Common {
 // Common returns the parameters that mean the same in every action.
 func (v *DescribeNetworkInterfacesRequest) Common() Common {
 	return Common{NextToken: v.NextToken, MaxResults: v.MaxResults, DryRun: v.DryRun, Filters: v.Filters}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *DescribePlacementGroupsRequest) Common() Common {
+	return Common{DryRun: v.DryRun, Filters: v.Filters}
 }
 
 // Common returns the parameters that mean the same in every action.
@@ -625,6 +640,11 @@ func (v *ModifyInstanceCreditSpecificationRequest) Common() Common {
 // Common returns the parameters that mean the same in every action.
 func (v *ModifyInstanceMetadataOptionsRequest) Common() Common {
 	return Common{DryRun: v.DryRun}
+}
+
+// Common returns the parameters that mean the same in every action.
+func (v *ModifyInstancePlacementRequest) Common() Common {
+	return Common{}
 }
 
 // Common returns the parameters that mean the same in every action.

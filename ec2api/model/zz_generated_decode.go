@@ -391,6 +391,19 @@ func (v *CreateNetworkInterfaceRequest) DecodeQuery(d *query.Decoder, n *query.N
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *CreatePlacementGroupRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.PartitionCount = d.Int(n, "PartitionCount")
+	v.TagSpecifications = query.Objects[TagSpecification](d, n, "TagSpecification")
+	v.SpreadLevel = d.Enum(n, "SpreadLevel", isSpreadLevel)
+	v.LinkedGroupId = d.String(n, "LinkedGroupId")
+	v.Operator = query.Object[OperatorRequest](d, n, "Operator")
+	v.ParentGroupId = d.String(n, "ParentGroupId")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.GroupName = d.String(n, "GroupName")
+	v.Strategy = d.Enum(n, "Strategy", isPlacementStrategy)
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *CreateRestoreImageTaskRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.Bucket = d.String(n, "Bucket")
 	d.Required(n, "Bucket", v.Bucket != nil && *v.Bucket != "")
@@ -631,6 +644,13 @@ func (v *DeleteNetworkInterfaceRequest) DecodeQuery(d *query.Decoder, n *query.N
 	v.DryRun = d.Bool(n, "DryRun")
 	v.NetworkInterfaceId = d.String(n, "NetworkInterfaceId")
 	d.Required(n, "NetworkInterfaceId", v.NetworkInterfaceId != nil && *v.NetworkInterfaceId != "")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DeletePlacementGroupRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.DryRun = d.Bool(n, "DryRun")
+	v.GroupName = d.String(n, "GroupName")
+	d.Required(n, "GroupName", v.GroupName != nil && *v.GroupName != "")
 }
 
 // DecodeQuery reads the structure from a form.
@@ -961,6 +981,14 @@ func (v *DescribeNetworkInterfacesRequest) DecodeQuery(d *query.Decoder, n *quer
 	d.Unsupported(n, "IncludeManagedResources", "true", "false")
 	v.DryRun = d.Bool(n, "DryRun")
 	v.NetworkInterfaceIds = d.Strings(n, "NetworkInterfaceId")
+	v.Filters = query.Objects[Filter](d, n, "Filter")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *DescribePlacementGroupsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.GroupIds = d.Strings(n, "GroupId")
+	v.DryRun = d.Bool(n, "DryRun")
+	v.GroupNames = d.Strings(n, "GroupName")
 	v.Filters = query.Objects[Filter](d, n, "Filter")
 }
 
@@ -1965,6 +1993,19 @@ func (v *ModifyInstanceMetadataOptionsRequest) DecodeQuery(d *query.Decoder, n *
 }
 
 // DecodeQuery reads the structure from a form.
+func (v *ModifyInstancePlacementRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.GroupName = d.String(n, "GroupName")
+	v.PartitionNumber = d.Int(n, "PartitionNumber")
+	v.HostResourceGroupArn = d.String(n, "HostResourceGroupArn")
+	v.GroupId = d.String(n, "GroupId")
+	v.InstanceId = d.String(n, "InstanceId")
+	d.Required(n, "InstanceId", v.InstanceId != nil && *v.InstanceId != "")
+	v.Tenancy = d.Enum(n, "Tenancy", isHostTenancy)
+	v.Affinity = d.Enum(n, "Affinity", isAffinity)
+	v.HostId = d.String(n, "HostId")
+}
+
+// DecodeQuery reads the structure from a form.
 func (v *ModifyLaunchTemplateRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	v.DryRun = d.Bool(n, "DryRun")
 	v.ClientToken = d.String(n, "ClientToken")
@@ -2100,6 +2141,11 @@ func (v *OnDemandOptionsRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
 	d.Unsupported(n, "SingleAvailabilityZone", "false")
 	v.MinTargetCapacity = d.Int(n, "MinTargetCapacity")
 	d.Unsupported(n, "MaxTotalPrice")
+}
+
+// DecodeQuery reads the structure from a form.
+func (v *OperatorRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	v.Principal = d.String(n, "Principal")
 }
 
 // DecodeQuery reads the structure from a form.

@@ -447,6 +447,15 @@ func (v *CreateNetworkInterfaceResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *CreatePlacementGroupResult) EncodeXML(w *queryxml.Writer) {
+	if v.PlacementGroup != nil {
+		w.Open("placementGroup")
+		v.PlacementGroup.EncodeXML(w)
+		w.Close("placementGroup")
+	}
+}
+
+// EncodeXML writes the members of the structure.
 func (v *CreateRestoreImageTaskResult) EncodeXML(w *queryxml.Writer) {
 	w.Str("imageId", v.ImageId)
 }
@@ -931,6 +940,15 @@ func (v *DescribeNetworkInterfacesResult) EncodeXML(w *queryxml.Writer) {
 		queryxml.List(w, "networkInterfaceSet", "item", v.NetworkInterfaces)
 	}
 	w.Str("nextToken", v.NextToken)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *DescribePlacementGroupsResult) EncodeXML(w *queryxml.Writer) {
+	if len(v.PlacementGroups) == 0 {
+		w.Empty("placementGroupSet")
+	} else {
+		queryxml.List(w, "placementGroupSet", "item", v.PlacementGroups)
+	}
 }
 
 // EncodeXML writes the members of the structure.
@@ -3141,6 +3159,11 @@ func (v *ModifyInstanceMetadataOptionsResult) EncodeXML(w *queryxml.Writer) {
 }
 
 // EncodeXML writes the members of the structure.
+func (v *ModifyInstancePlacementResult) EncodeXML(w *queryxml.Writer) {
+	w.Bool("return", v.Return)
+}
+
+// EncodeXML writes the members of the structure.
 func (v *ModifyLaunchTemplateResult) EncodeXML(w *queryxml.Writer) {
 	if v.LaunchTemplate != nil {
 		w.Open("launchTemplate")
@@ -3488,6 +3511,25 @@ func (v *Placement) EncodeXML(w *queryxml.Writer) {
 	w.Str("hostResourceGroupArn", v.HostResourceGroupArn)
 	w.Str("groupId", v.GroupId)
 	w.Str("availabilityZone", v.AvailabilityZone)
+}
+
+// EncodeXML writes the members of the structure.
+func (v *PlacementGroup) EncodeXML(w *queryxml.Writer) {
+	w.Str("groupName", v.GroupName)
+	w.Str("state", v.State)
+	w.Str("strategy", v.Strategy)
+	w.Int("partitionCount", v.PartitionCount)
+	w.Str("groupId", v.GroupId)
+	queryxml.List(w, "tagSet", "item", v.Tags)
+	w.Str("groupArn", v.GroupArn)
+	w.Str("spreadLevel", v.SpreadLevel)
+	w.Str("linkedGroupId", v.LinkedGroupId)
+	if v.Operator != nil {
+		w.Open("operator")
+		v.Operator.EncodeXML(w)
+		w.Close("operator")
+	}
+	w.Str("parentGroupId", v.ParentGroupId)
 }
 
 // EncodeXML writes the members of the structure.

@@ -53,6 +53,12 @@ const (
 	AddressAttributeNameDomainName = "domain-name"
 )
 
+// Values of Affinity.
+const (
+	AffinityDefault = "default"
+	AffinityHost    = "host"
+)
+
 // Values of AmdSevSnpSpecification.
 const (
 	AmdSevSnpSpecificationEnabled  = "enabled"
@@ -368,6 +374,13 @@ const (
 const (
 	FlexibleEnaQueuesSupportUnsupported = "unsupported"
 	FlexibleEnaQueuesSupportSupported   = "supported"
+)
+
+// Values of HostTenancy.
+const (
+	HostTenancyDefault   = "default"
+	HostTenancyDedicated = "dedicated"
+	HostTenancyHost      = "host"
 )
 
 // Values of HostnameType.
@@ -814,11 +827,27 @@ const (
 	PhcSupportSupported   = "supported"
 )
 
+// Values of PlacementGroupState.
+const (
+	PlacementGroupStatePending   = "pending"
+	PlacementGroupStateAvailable = "available"
+	PlacementGroupStateDeleting  = "deleting"
+	PlacementGroupStateDeleted   = "deleted"
+)
+
 // Values of PlacementGroupStrategy.
 const (
 	PlacementGroupStrategyCluster   = "cluster"
 	PlacementGroupStrategyPartition = "partition"
 	PlacementGroupStrategySpread    = "spread"
+)
+
+// Values of PlacementStrategy.
+const (
+	PlacementStrategyCluster       = "cluster"
+	PlacementStrategySpread        = "spread"
+	PlacementStrategyPartition     = "partition"
+	PlacementStrategyPrecisionTime = "precision-time"
 )
 
 // Values of PlatformValues.
@@ -996,6 +1025,12 @@ const (
 const (
 	SpotInstanceTypeOneTime    = "one-time"
 	SpotInstanceTypePersistent = "persistent"
+)
+
+// Values of SpreadLevel.
+const (
+	SpreadLevelHost = "host"
+	SpreadLevelRack = "rack"
 )
 
 // Values of StatusName.
@@ -1247,6 +1282,14 @@ func isAddressAttributeName(s string) bool {
 	return false
 }
 
+func isAffinity(s string) bool {
+	switch s {
+	case "default", "host":
+		return true
+	}
+	return false
+}
+
 func isAmdSevSnpSpecification(s string) bool {
 	switch s {
 	case "enabled", "disabled":
@@ -1330,6 +1373,14 @@ func isFleetOnDemandAllocationStrategy(s string) bool {
 func isFleetType(s string) bool {
 	switch s {
 	case "request", "maintain", "instant":
+		return true
+	}
+	return false
+}
+
+func isHostTenancy(s string) bool {
+	switch s {
+	case "default", "dedicated", "host":
 		return true
 	}
 	return false
@@ -1551,6 +1602,14 @@ func isOperationType(s string) bool {
 	return false
 }
 
+func isPlacementStrategy(s string) bool {
+	switch s {
+	case "cluster", "spread", "partition", "precision-time":
+		return true
+	}
+	return false
+}
+
 func isResetImageAttributeName(s string) bool {
 	switch s {
 	case "launchPermission":
@@ -1594,6 +1653,14 @@ func isSnapshotBlockPublicAccessState(s string) bool {
 func isSpotInstanceType(s string) bool {
 	switch s {
 	case "one-time", "persistent":
+		return true
+	}
+	return false
+}
+
+func isSpreadLevel(s string) bool {
+	switch s {
+	case "host", "rack":
 		return true
 	}
 	return false

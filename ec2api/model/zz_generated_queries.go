@@ -181,8 +181,6 @@ func queryText(action string) string {
 		return "FcaPolicyAssociationIds:[string] MaxResults:integer(5,1000) Filters:filters NextToken:string DryRun:boolean>fcaPolicyAssociations"
 	case "DescribeOutpostLags":
 		return "OutpostLagId:[string] Filter:filters MaxResults:integer(5,1000) NextToken:string DryRun:boolean>outpostLagSet"
-	case "DescribePlacementGroups":
-		return "GroupId:[string] DryRun:boolean GroupName:[string] Filter:filters>placementGroupSet"
 	case "DescribePrefixLists":
 		return "DryRun:boolean Filter:filters MaxResults:integer NextToken:string PrefixListId:[string]>prefixListSet"
 	case "DescribePrincipalIdFormat":

@@ -330,6 +330,19 @@ type CreateNetworkInterfaceRequest struct {
 	DryRun                          *bool
 }
 
+// CreatePlacementGroupRequest is the structure of that name in the API model.
+type CreatePlacementGroupRequest struct {
+	PartitionCount    *int
+	TagSpecifications []TagSpecification
+	SpreadLevel       *string
+	LinkedGroupId     *string
+	Operator          *OperatorRequest
+	ParentGroupId     *string
+	DryRun            *bool
+	GroupName         *string
+	Strategy          *string
+}
+
 // CreateRestoreImageTaskRequest is the structure of that name in the API model.
 type CreateRestoreImageTaskRequest struct {
 	Bucket            *string
@@ -535,6 +548,12 @@ type DeleteNetworkAclRequest struct {
 type DeleteNetworkInterfaceRequest struct {
 	DryRun             *bool
 	NetworkInterfaceId *string
+}
+
+// DeletePlacementGroupRequest is the structure of that name in the API model.
+type DeletePlacementGroupRequest struct {
+	DryRun    *bool
+	GroupName *string
 }
 
 // DeleteRouteRequest is the structure of that name in the API model.
@@ -845,6 +864,14 @@ type DescribeNetworkInterfacesRequest struct {
 	DryRun              *bool
 	NetworkInterfaceIds []string
 	Filters             []Filter
+}
+
+// DescribePlacementGroupsRequest is the structure of that name in the API model.
+type DescribePlacementGroupsRequest struct {
+	GroupIds   []string
+	DryRun     *bool
+	GroupNames []string
+	Filters    []Filter
 }
 
 // DescribeRegionsRequest is the structure of that name in the API model.
@@ -1790,6 +1817,18 @@ type ModifyInstanceMetadataOptionsRequest struct {
 	InstanceMetadataTags    *string
 }
 
+// ModifyInstancePlacementRequest is the structure of that name in the API model.
+type ModifyInstancePlacementRequest struct {
+	GroupName            *string
+	PartitionNumber      *int
+	HostResourceGroupArn *string
+	GroupId              *string
+	InstanceId           *string
+	Tenancy              *string
+	Affinity             *string
+	HostId               *string
+}
+
 // ModifyLaunchTemplateRequest is the structure of that name in the API model.
 type ModifyLaunchTemplateRequest struct {
 	DryRun             *bool
@@ -1908,6 +1947,11 @@ type OnDemandOptionsRequest struct {
 	AllocationStrategy *string
 	SingleInstanceType *bool
 	MinTargetCapacity  *int
+}
+
+// OperatorRequest is the structure of that name in the API model.
+type OperatorRequest struct {
+	Principal *string
 }
 
 // Placement is the structure of that name in the API model.

@@ -340,6 +340,11 @@ type CreateNetworkInterfaceResult struct {
 	ClientToken      *string
 }
 
+// CreatePlacementGroupResult is the structure of that name in the API model.
+type CreatePlacementGroupResult struct {
+	PlacementGroup *PlacementGroup
+}
+
 // CreateRestoreImageTaskResult is the structure of that name in the API model.
 type CreateRestoreImageTaskResult struct {
 	ImageId *string
@@ -671,6 +676,11 @@ type DescribeNetworkInterfaceAttributeResult struct {
 type DescribeNetworkInterfacesResult struct {
 	NetworkInterfaces []NetworkInterface
 	NextToken         *string
+}
+
+// DescribePlacementGroupsResult is the structure of that name in the API model.
+type DescribePlacementGroupsResult struct {
+	PlacementGroups []PlacementGroup
 }
 
 // DescribeRegionsResult is the structure of that name in the API model.
@@ -2238,6 +2248,11 @@ type ModifyInstanceMetadataOptionsResult struct {
 	InstanceMetadataOptions *InstanceMetadataOptionsResponse
 }
 
+// ModifyInstancePlacementResult is the structure of that name in the API model.
+type ModifyInstancePlacementResult struct {
+	Return *bool
+}
+
 // ModifyLaunchTemplateResult is the structure of that name in the API model.
 type ModifyLaunchTemplateResult struct {
 	LaunchTemplate *LaunchTemplate
@@ -2508,6 +2523,21 @@ type PerformanceStatusSummary struct {
 	Status        *string
 	ImpairedSince *time.Time
 	Remediation   *string
+}
+
+// PlacementGroup is the structure of that name in the API model.
+type PlacementGroup struct {
+	GroupName      *string
+	State          *string
+	Strategy       *string
+	PartitionCount *int
+	GroupId        *string
+	Tags           []Tag
+	GroupArn       *string
+	SpreadLevel    *string
+	LinkedGroupId  *string
+	Operator       *OperatorResponse
+	ParentGroupId  *string
 }
 
 // PlacementGroupInfo is the structure of that name in the API model.

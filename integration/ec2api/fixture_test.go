@@ -126,6 +126,7 @@ func (f *fixture) mine() {
 	t, n := f.t, f.names
 	t.Helper()
 	c, ctx := client(f.s, f.owner.Access, f.owner.Secret), t.Context()
+	n["placement"] = *ok[ec2.CreatePlacementGroupOutput](t)(c.CreatePlacementGroup(ctx, &ec2.CreatePlacementGroupInput{GroupName: aws.String("there"), Strategy: "cluster"})).PlacementGroup.GroupId
 	n["key"] = *ok[ec2.CreateKeyPairOutput](t)(c.CreateKeyPair(ctx, &ec2.CreateKeyPairInput{KeyName: aws.String("there"), KeyType: types.KeyTypeEd25519})).KeyPairId
 	for i, name := range []string{"vpc", "vpc2", "vpc3", "vpc4"} { // with the default one as many as the quota has
 		n[name] = *ok[ec2.CreateVpcOutput](t)(c.CreateVpc(ctx, &ec2.CreateVpcInput{CidrBlock: aws.String(fmt.Sprintf("10.%d.0.0/16", 50+i))})).Vpc.VpcId
@@ -308,6 +309,7 @@ func (f *fixture) others() {
 	f.defaults(c, "eve.")
 	f.template(c, "eve.lt")
 	n["eve.vpc"], n["eve.subnet"], n["eve.sg"] = n["eve.vpcdefault"], n["eve.subnetdefault"], n["eve.sgdefault"]
+	n["eve.placement"] = *ok[ec2.CreatePlacementGroupOutput](t)(c.CreatePlacementGroup(ctx, &ec2.CreatePlacementGroupInput{GroupName: aws.String("hers"), Strategy: "cluster"})).PlacementGroup.GroupId
 	n["eve.key"] = *ok[ec2.CreateKeyPairOutput](t)(c.CreateKeyPair(ctx, &ec2.CreateKeyPairInput{KeyName: aws.String("hers"), KeyType: types.KeyTypeEd25519})).KeyPairId
 	n["eve.rule"] = *ok[ec2.DescribeSecurityGroupRulesOutput](t)(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{Filters: []types.Filter{filter("group-id", n["eve.sg"])}})).SecurityGroupRules[0].SecurityGroupRuleId
 	n["eve.igw"] = *ok[ec2.CreateInternetGatewayOutput](t)(c.CreateInternetGateway(ctx, &ec2.CreateInternetGatewayInput{})).InternetGateway.InternetGatewayId

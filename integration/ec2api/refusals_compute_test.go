@@ -102,6 +102,8 @@ var computeRefusals = map[string]refusals{
 		{"ClientToken=once", "IdempotentParameterMismatch", ""},
 		{"ClientToken=ended&SubnetId={subnet2}&SecurityGroupId.1={sg}&BlockDeviceMapping.1.DeviceName=/dev/sdf&BlockDeviceMapping.1.Ebs.VolumeSize=1&BlockDeviceMapping.1.Ebs.DeleteOnTermination=false", "IdempotentInstanceTerminated", ""},
 		{"ClientToken=" + strings.Repeat("c", 65), "InvalidParameterValue", ""},
+		{"Placement.GroupName=hers", "InvalidPlacementGroup.Unknown", ""},
+		{"Placement.GroupName=there&Placement.PartitionNumber=1", "InvalidParameterValue", "no partition 1"},
 		{"Placement.Tenancy=dedicated", "UnsupportedOperation", ""},
 		{"InstanceMarketOptions.MarketType=spot", "UnsupportedOperation", ""},
 		{"LaunchTemplate.LaunchTemplateName=none", "InvalidLaunchTemplateName.NotFoundException", ""},
@@ -117,6 +119,21 @@ var computeRefusals = map[string]refusals{
 	"DescribeInstances": {good: "?InstanceId.1={running}", rows: badStates(rows(badPages("4", "1001"), []bad{
 		{"InstanceId.1={running}&MaxResults=5", "InvalidParameterCombination", "The parameter instancesSet cannot be used with the parameter maxResults"},
 	})...)},
+	"CreatePlacementGroup": {good: "GroupName=new&Strategy=spread", rows: []bad{
+		{"GroupName=there&Strategy=spread", "InvalidPlacementGroup.Duplicate", ""},
+		{"GroupName={placement}&Strategy=spread", "InvalidParameterValue", ""},
+		{"GroupName=new&Strategy=partition&PartitionCount=8", "InvalidParameterValue", ""},
+		{"GroupName=new&Strategy=spread&PartitionCount=2", "InvalidParameterCombination", ""},
+		{"GroupName=new&Strategy=precision-time", "UnsupportedOperation", ""},
+		{"GroupName=new&Strategy=spread&TagSpecification.1.ResourceType=vpc&TagSpecification.1.Tag.1.Key=a", "InvalidParameterValue", ""},
+	}},
+	"DeletePlacementGroup":    {good: "GroupName=there", rows: []bad{{"GroupName=hers", "InvalidPlacementGroup.Unknown", ""}}},
+	"DescribePlacementGroups": {good: "?GroupId.1={placement}", rows: []bad{{"GroupName.1=hers", "InvalidPlacementGroup.Unknown", ""}}},
+	"ModifyInstancePlacement": {good: "InstanceId={stopped}&GroupId={placement}", rows: []bad{
+		{"InstanceId={running}&GroupName=", "IncorrectInstanceState", ""},
+		{"InstanceId={stopped}&GroupName=there&GroupId={placement}", "InvalidParameterCombination", ""},
+		{"InstanceId={stopped}&Tenancy=host", "UnsupportedOperation", ""},
+	}},
 	"DescribeInstanceStatus": {good: "?InstanceId.1={running}", rows: badStates(rows(badPages("4", "1001"), []bad{
 		{"InstanceId.1={running}&MaxResults=5", "InvalidParameterCombination", ""},
 	})...)},

@@ -51,6 +51,7 @@ var kinds = map[string]struct{ malformed, absent string }{
 	"eipassoc":       {"InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound"},
 	"vpc-cidr-assoc": {"InvalidVpcCidrBlockAssociationId.Malformed", "InvalidVpcCidrBlockAssociationID.NotFound"},
 	"iip-assoc":      {"InvalidAssociationId.Malformed", "InvalidAssociationID.NotFound"},
+	"pg":             {"InvalidParameterValue", "InvalidPlacementGroup.Unknown"},
 	"lt":             {"InvalidLaunchTemplateId.Malformed", "InvalidLaunchTemplateId.NotFound"},
 	"key":            {"InvalidKeyPair.Malformed", "InvalidKeyPair.NotFound"},
 	"import-ami":     {"InvalidConversionTaskId.Malformed", "InvalidConversionTaskId.Malformed"},
