@@ -1,0 +1,100 @@
+package hosts_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+)
+
+// checks returns the status checks of an instance and the codes of its events.
+func (g *guest) checks(t testing.TB) string {
+	out, err := g.region.ec2.DescribeInstanceStatus(t.Context(), &ec2.DescribeInstanceStatusInput{InstanceIds: []string{g.id}, IncludeAllInstances: new(true)})
+	must(t, err)
+	s := out.InstanceStatuses[0]
+	text := fmt.Sprint(s.InstanceState.Name, " ", s.SystemStatus.Status)
+	for _, e := range s.Events {
+		text += " " + string(e.Code)
+	}
+	return text
+}
+
+func awaitText(t testing.TB, want string, get func(testing.TB) string) {
+	t.Helper()
+	eventually(t, "want "+want, func() error {
+		if got := get(t); !strings.Contains(got, want) {
+			return fmt.Errorf("got %s", got)
+		}
+		return nil
+	})
+}
+
+func wantRefusal(t testing.TB, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Fatalf("got %v, want %s", err, want)
+	}
+}
+
+func noRetry(o *ec2.Options) { o.RetryMaxAttempts = 1 }
+
+// The control plane over three hosts without guests, through a member that is no host.
+func TestPlaceDrainAndRemove(t *testing.T) {
+	r, ctx := newRegion(t, 1, "off"), t.Context()
+	for range 3 {
+		r.add(t, "test")
+	}
+	r.settle(t)
+	table := func(t testing.TB) string { return r.cluster(t, "status") }
+
+	_, err := r.ec2.CreatePlacementGroup(ctx, &ec2.CreatePlacementGroupInput{GroupName: new("apart"), Strategy: types.PlacementStrategySpread})
+	must(t, err)
+	apart := func(in *ec2.RunInstancesInput) { in.Placement = &types.Placement{GroupName: new("apart")} }
+	on := map[*host]*guest{}
+	for range 3 {
+		g := r.launch(t, apart)
+		if i := g.await(t, "running"); *i.Placement.GroupName != "apart" {
+			t.Errorf("placement %+v", i.Placement)
+		}
+		on[r.hostOf(t, g.id)] = g
+	}
+	_, err = r.ec2.RunInstances(ctx, r.input(apart), noRetry)
+	wantRefusal(t, err, "in use by the placement group (3 of 3)")
+	_, err = r.ec2.DeletePlacementGroup(ctx, &ec2.DeletePlacementGroupInput{GroupName: new("apart")})
+	wantRefusal(t, err, "InvalidPlacementGroup.InUse")
+
+	// A drain keeps to the group, says why it waits, and goes on when there is a place.
+	a, b, c := r.hosts[1], r.hosts[2], r.hosts[3]
+	r.cluster(t, "drain", "--instances-only", a.name)
+	awaitText(t, on[a].id+" stays on "+a.name+": no other host fits", table)
+	awaitText(t, "system-maintenance", on[a].checks)
+	_, err = r.ec2.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{on[b].id}})
+	must(t, err)
+	a.awaitEmpty(t)
+	public := on[a].public
+	if on[a].await(t, "running"); r.hostOf(t, on[a].id) != b || on[a].public != public {
+		t.Fatalf("after the drain: %+v, before at %s\n%s", on[a], public, table(t))
+	}
+
+	// A start changes the host if it has to.
+	r.cluster(t, "promote", a.name)
+	_, err = r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{on[b].id}})
+	must(t, err)
+	if on[b].await(t, "running"); r.hostOf(t, on[b].id) != a {
+		t.Fatalf("after the start:\n%s", table(t))
+	}
+
+	// An instance without a mirror waits for its host, until that is given up.
+	c.powerCut(t)
+	awaitText(t, "running impaired", on[c].checks)
+	r.launch(t, nil).await(t, "running")
+	r.cluster(t, "remove", "--force", c.name)
+	r.hosts = r.hosts[:3]
+	if why := stateReason(on[c].await(t, "stopped")); !strings.Contains(why, "lost for good") {
+		t.Errorf("reason %q", why)
+	}
+	_, err = r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{on[c].id}}, noRetry)
+	wantRefusal(t, err, "the host that has its volumes is lost")
+}

@@ -1,0 +1,134 @@
+package hosts_test
+
+import (
+	"fmt"
+	"net"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+	"golang.org/x/crypto/ssh"
+)
+
+// guest is an instance of the tiny image.
+type guest struct {
+	region                    *region
+	id, private, public, zone string
+}
+
+func (r *region) allowSSH(t testing.TB) {
+	key, err := r.ec2.CreateKeyPair(t.Context(), &ec2.CreateKeyPairInput{KeyName: new("test"), KeyType: types.KeyTypeEd25519})
+	must(t, err)
+	r.key, err = ssh.ParsePrivateKey([]byte(*key.KeyMaterial))
+	must(t, err)
+	group, err := r.ec2.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{GroupName: new("ssh"), Description: new("ssh")})
+	must(t, err)
+	r.group = *group.GroupId
+	_, err = r.ec2.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{
+		GroupId: group.GroupId, IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), CidrIp: new("0.0.0.0/0")})
+	must(t, err)
+}
+
+// input returns the request for one instance. Unless change chooses a network or groups, it lets ssh in.
+func (r *region) input(change func(*ec2.RunInstancesInput)) *ec2.RunInstancesInput {
+	in := &ec2.RunInstancesInput{ImageId: &r.image, InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1), KeyName: new("test")}
+	if change != nil {
+		change(in)
+	}
+	if in.SubnetId == nil && in.NetworkInterfaces == nil && in.SecurityGroupIds == nil {
+		in.SecurityGroupIds = []string{r.group}
+	}
+	return in
+}
+
+// launch launches an instance. It does not wait for it.
+func (r *region) launch(t testing.TB, change func(*ec2.RunInstancesInput)) *guest {
+	t.Helper()
+	out, err := r.ec2.RunInstances(t.Context(), r.input(change))
+	must(t, err)
+	g := &guest{region: r, id: *out.Instances[0].InstanceId}
+	g.describe(t)
+	return g
+}
+
+// launchOn is like launch, on r.hosts[n].
+func (r *region) launchOn(t testing.TB, n int, change func(*ec2.RunInstancesInput)) *guest {
+	t.Helper()
+	for name, s := range r.status(t) {
+		if name != r.hosts[n].name && s.State == "up" && !s.Cordoned {
+			r.cluster(t, "cordon", name)
+			defer r.cluster(t, "promote", name)
+		}
+	}
+	return r.launch(t, change)
+}
+
+// describe returns the instance as it is now, and notes its addresses.
+func (g *guest) describe(t testing.TB) types.Instance {
+	t.Helper()
+	out, err := g.region.ec2.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{InstanceIds: []string{g.id}})
+	must(t, err)
+	i := out.Reservations[0].Instances[0]
+	g.private, g.public, g.zone = aws.ToString(i.PrivateIpAddress), aws.ToString(i.PublicIpAddress), *i.Placement.AvailabilityZone
+	return i
+}
+
+// await waits until the instance is in a state.
+func (g *guest) await(t testing.TB, state types.InstanceStateName) (i types.Instance) {
+	t.Helper()
+	eventually(t, g.id+" becomes "+string(state), func() error {
+		if i = g.describe(t); i.State.Name != state {
+			return fmt.Errorf("it is %s (%s)", i.State.Name, stateReason(i))
+		}
+		return nil
+	})
+	return i
+}
+
+func stateReason(i types.Instance) string {
+	if i.StateReason == nil {
+		return ""
+	}
+	return aws.ToString(i.StateReason.Message)
+}
+
+// dial waits until the guest lets the key in at its public address. The connection is closed at the end of the test.
+func (g *guest) dial(t testing.TB) (client *ssh.Client) {
+	t.Helper()
+	g.await(t, types.InstanceStateNameRunning)
+	output(t, exec.Command("ip", "route", "replace", g.public, "via", g.region.hostOf(t, g.id).ip))
+	eventually(t, "ssh to "+g.id, func() error {
+		c, err := net.DialTimeout("tcp", net.JoinHostPort(g.public, "22"), 2*time.Second)
+		if err != nil {
+			return err
+		}
+		defer time.AfterFunc(time.Minute, func() { c.Close() }).Stop()
+		conn, channels, requests, err := ssh.NewClientConn(c, g.public, &ssh.ClientConfig{
+			User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(g.region.key)}, HostKeyCallback: ssh.InsecureIgnoreHostKey()})
+		if err == nil {
+			client = ssh.NewClient(conn, channels, requests)
+		}
+		return err
+	})
+	t.Cleanup(func() { client.Close() })
+	return client
+}
+
+// sh runs a command in the guest, over a new connection, and returns its output.
+func (g *guest) sh(t testing.TB, command string) string {
+	t.Helper()
+	client := g.dial(t)
+	defer client.Close()
+	defer time.AfterFunc(*patience, func() { client.Close() }).Stop()
+	session, err := client.NewSession()
+	must(t, err)
+	out, err := session.CombinedOutput(command)
+	if err != nil {
+		t.Fatalf("%s in %s: %v: %s", command, g.id, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}

@@ -1,0 +1,74 @@
+package hosts_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+)
+
+// clean brings all hosts back, ends all instances and volumes, and fails if anything of them is left.
+func (r *region) clean(t testing.TB) {
+	if t.Failed() {
+		return
+	}
+	ctx := context.Background()
+	for _, h := range r.hosts {
+		if !h.alive() {
+			h.revive(t)
+		}
+	}
+	for name, s := range r.status(t) {
+		if s.Cordoned {
+			r.cluster(t, "promote", name)
+		}
+	}
+	out, err := r.ec2.DescribeInstances(ctx, &ec2.DescribeInstancesInput{})
+	must(t, err)
+	var ids []string
+	for _, res := range out.Reservations {
+		for _, i := range res.Instances {
+			ids = append(ids, *i.InstanceId)
+		}
+	}
+	for some := range slices.Chunk(ids, 500) {
+		_, err := r.ec2.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: some, SkipOsShutdown: new(true)})
+		must(t, err)
+	}
+	eventually(t, "volumes are deleted", func() error {
+		out, err := r.ec2.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{})
+		must(t, err)
+		for _, v := range out.Volumes {
+			if err = fmt.Errorf("%s is %s", *v.VolumeId, v.State); v.State == types.VolumeStateAvailable || v.State == types.VolumeStateError {
+				_, derr := r.ec2.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: v.VolumeId})
+				err = errors.Join(err, derr)
+			}
+		}
+		return err
+	})
+	for _, h := range r.hosts {
+		h.awaitEmpty(t)
+		must(t, h.Damage())
+	}
+}
+
+// awaitEmpty waits until a host has nothing of any instance or volume: not in the store, in libvirt, in the kernel or on its disk.
+func (h *host) awaitEmpty(t testing.TB) {
+	t.Helper()
+	eventually(t, "left on "+h.name, func() error {
+		if s := h.region.status(t)[h.name]; len(s.Instances) > 0 || s.Volumes != 0 || s.UsedVCPUs != 0 || s.UsedMiB != 0 {
+			return fmt.Errorf("%+v", s)
+		}
+		if left := h.run(t, "sh", "-c", `virsh -q -c qemu:///system list --all --name; virsh -q -c qemu:///system secret-list
+			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174
+			ip -brief link | grep '^au[tu]' | grep -v '^auuhosts'
+			find "$0/machines" -mindepth 2 2>/dev/null | grep -E '/(i|vol)-|\.new$' | grep -v /consoles/; true`, h.Data[0]); left != "" {
+			return errors.New(left)
+		}
+		return nil
+	})
+}

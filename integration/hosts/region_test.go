@@ -1,0 +1,366 @@
+package hosts_test
+
+import (
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/credentials"
+	"github.com/aws/aws-sdk-go-v2/service/ec2"
+	"golang.org/x/crypto/ssh"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+)
+
+var (
+	lease    = flag.Duration("hosts.lease", 15*time.Second, "--host-lease of the servers")
+	patience = flag.Duration("hosts.patience", 3*time.Minute, "how long a test waits for one condition")
+)
+
+// The tests are at clientIP on a bridge with the hosts. Public addresses are on that link too.
+const bridge, clientIP, publicPool = "hosts", "10.99.0.1", "100.80.0.0/16"
+
+// TestMain runs the tests again in new namespaces. When they end, the kernel kills all that they have started.
+func TestMain(m *testing.M) {
+	if os.Getenv("HOSTS_TEST_INSIDE") != "" {
+		os.Exit(m.Run())
+	}
+	bin, err := harness.Build()
+	if err == nil {
+		err = runInside(bin)
+	}
+	if err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
+}
+
+func runInside(bin string) error {
+	dir, err := os.MkdirTemp("", "h")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	if err := buildTiny(dir); err != nil {
+		return err
+	}
+	// The shell stays as the first process, which collects orphans.
+	cmd := exec.Command("unshare", append([]string{"--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", fmt.Sprintf(`ip link set lo up
+		ip link add %[1]s address 02:00:00:00:00:01 type bridge; ip address add %[2]s/24 dev %[1]s; ip link set %[1]s up
+		ip route add %[3]s dev %[1]s; echo 0 >/proc/sys/net/ipv4/ip_forward; "$0" "$@"; exit`, bridge, clientIP, publicPool)}, os.Args...)...)
+	cmd.Env = append(os.Environ(), "HOSTS_TEST_INSIDE="+dir, "AUREOLE_TEST_BINARY="+bin, "NO_PROXY=*")
+	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	return cmd.Run()
+}
+
+// buildTiny has the tiny image built if the cache lacks it. That needs the network of this machine.
+func buildTiny(dir string) error {
+	s, err := harness.New(harness.Options{Dir: filepath.Join(dir, "builder"), StartWait: *patience})
+	if err != nil {
+		return err
+	}
+	defer s.Kill()
+	_, err = importTiny(s)
+	return err
+}
+
+func importTiny(s *harness.Server) (string, error) {
+	cache, err := harness.Cache()
+	if err != nil {
+		return "", err
+	}
+	out, err := s.CLI("image", "tiny", "--dir", filepath.Join(cache, "tiny"))
+	return strings.TrimSpace(out), err
+}
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eventually(t testing.TB, what string, try func() error) {
+	t.Helper()
+	end := time.Now().Add(*patience)
+	for err := try(); err != nil; err = try() {
+		if time.Now().After(end) {
+			t.Fatalf("%s: %v", what, err)
+		}
+		time.Sleep(300 * time.Millisecond)
+	}
+}
+
+// region is a cluster whose members are hosts.
+type region struct {
+	hosts []*host
+	ec2   *ec2.Client // of a member that is alive
+	image string
+	key   ssh.Signer // of the key pair "test"
+	group string     // lets ssh in, in the default VPC
+}
+
+// host is a simulated machine with a server.
+type host struct {
+	*harness.Server
+	region            *region
+	id, name, ip, dir string
+	off, cut, hung    bool // it has no power; it does not reach the other hosts; its server is stopped
+}
+
+var (
+	sharedRegion *region
+	machines     int
+)
+
+// shared returns three hosts with real guests, which the tests use one after the other. At the end of a test all is
+// terminated, and nothing may be left on any host.
+func shared(t testing.TB) *region {
+	if sharedRegion == nil {
+		r := new(region)
+		r.start(t, 3, "libvirt")
+		sharedRegion = r
+	}
+	r := sharedRegion
+	t.Cleanup(func() {
+		if t.Failed() {
+			sharedRegion = nil
+			r.end(t)
+		}
+	})
+	t.Cleanup(func() { r.clean(t) })
+	return r
+}
+
+// newRegion is like shared, for one test and with further flags of the servers.
+func newRegion(t testing.TB, hosts int, hypervisor string, args ...string) *region {
+	r := new(region)
+	t.Cleanup(func() { r.end(t) })
+	r.start(t, hosts, hypervisor, args...)
+	t.Cleanup(func() { r.clean(t) })
+	return r
+}
+
+func (r *region) start(t testing.TB, hosts int, hypervisor string, args ...string) {
+	for range hosts {
+		r.add(t, hypervisor, args...)
+	}
+	r.settle(t)
+	var err error
+	r.image, err = importTiny(r.alive().Server)
+	must(t, err)
+	r.allowSSH(t)
+}
+
+// add starts one more member.
+func (r *region) add(t testing.TB, hypervisor string, args ...string) *host {
+	machines++
+	h := &host{region: r, name: fmt.Sprint("host", machines), ip: fmt.Sprint("10.99.0.", 10+machines)}
+	h.dir = filepath.Join(os.Getenv("HOSTS_TEST_INSIDE"), h.name)
+	h.powerOn(t)
+	args = append([]string{"--hypervisor", hypervisor, "--public-addresses", publicPool, "--host-lease", lease.String(), "--election-timeout", "1s"}, args...)
+	if len(r.hosts) > 0 {
+		token, err := r.alive().Token()
+		must(t, err)
+		args = append(args, "--join", token)
+	}
+	var err error
+	h.Server, err = harness.New(harness.Options{Dir: h.dir, IP: h.ip, StartWait: *patience, Launcher: h.command().Args, Args: args})
+	must(t, err)
+	r.hosts = append(r.hosts, h)
+	r.ec2 = r.alive().client()
+	return h
+}
+
+func (r *region) end(t testing.TB) {
+	for _, h := range r.hosts {
+		if t.Failed() {
+			t.Logf("end of the log of %s (%s):\n%s", h.name, h.id, h.LogTail(6<<10))
+		}
+		output(t, h.script("off"))
+		h.Kill()
+		must(t, os.RemoveAll(h.dir))
+	}
+}
+
+func (h *host) client() *ec2.Client {
+	return ec2.New(ec2.Options{Region: h.Region, BaseEndpoint: aws.String(h.Endpoint), RetryMaxAttempts: 8,
+		Credentials: credentials.NewStaticCredentialsProvider(h.AccessKey, h.SecretKey, "")})
+}
+
+func (h *host) script(verb string, args ...string) *exec.Cmd {
+	return exec.Command("sh", append([]string{"../../cmd/aureole/host.sh", verb, h.dir}, args...)...)
+}
+
+// command returns a command that runs on the host.
+func (h *host) command(args ...string) *exec.Cmd { return h.script("run", args...) }
+
+// run runs a command on the host and returns its output.
+func (h *host) run(t testing.TB, args ...string) string {
+	t.Helper()
+	return output(t, h.command(args...))
+}
+
+func output(t testing.TB, cmd *exec.Cmd) string {
+	t.Helper()
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %v: %s", cmd.Args, err, out)
+	}
+	return strings.TrimSpace(string(out))
+}
+
+func (h *host) powerOn(t testing.TB) {
+	output(t, h.script("on", bridge, h.name, h.ip+"/24", clientIP))
+	h.off = false
+}
+
+// kill kills the server. Its guests and libvirtd stay.
+func (h *host) kill(testing.TB) {
+	h.Kill()
+	h.region.ec2 = h.region.alive().client()
+}
+
+// powerCut kills all processes of the host, and removes its network. Its files stay as they are, synced or not.
+func (h *host) powerCut(t testing.TB) {
+	output(t, h.script("off"))
+	h.off, h.cut = true, false
+	h.kill(t)
+}
+
+// partition drops all packets between the host and the others. The tests still reach it, and its guests.
+func (h *host) partition(t testing.TB) {
+	h.run(t, "nft", `table ip cut {
+		chain in { type filter hook prerouting priority -400; iifname eth0 ip saddr 10.99.0.2-10.99.0.254 drop; }
+		chain out { type filter hook postrouting priority 400; oifname eth0 ip daddr 10.99.0.2-10.99.0.254 drop; }
+	}`)
+	h.cut = true
+	h.region.ec2 = h.region.alive().client()
+}
+
+// revive undoes any death, and waits until the host is up.
+func (h *host) revive(t testing.TB) {
+	t.Helper()
+	if h.off {
+		h.powerOn(t)
+	}
+	if h.cut {
+		h.run(t, "nft", "delete table ip cut")
+		h.cut = false
+	}
+	if h.hung {
+		must(t, h.Signal(syscall.SIGCONT))
+		h.hung = false
+	}
+	if !h.Running() {
+		must(t, h.Start())
+	}
+	h.region.settle(t)
+}
+
+func (h *host) alive() bool { return h.Running() && !h.cut && !h.hung }
+
+func (r *region) alive() *host { return r.hosts[max(0, slices.IndexFunc(r.hosts, (*host).alive))] }
+
+// cluster runs "aureole cluster" on a member that is alive, again if it fails.
+func (r *region) cluster(t testing.TB, args ...string) (out string) {
+	t.Helper()
+	eventually(t, "aureole cluster", func() (err error) {
+		out, err = r.alive().CLI(append([]string{"cluster"}, args...)...)
+		return err
+	})
+	return out
+}
+
+// hostStatus is a host in "aureole cluster status --json".
+type hostStatus struct {
+	ID, Name, Address, State    string
+	Cordoned                    bool
+	UsedVCPUs, UsedMiB, Volumes int
+	Instances                   []instanceStatus
+}
+
+type instanceStatus struct{ ID, State, RecoversOn, MovesTo, MoveError string }
+
+// status returns the hosts by their names.
+func (r *region) status(t testing.TB) map[string]hostStatus {
+	t.Helper()
+	all := map[string]hostStatus{}
+	eventually(t, "status of the hosts", func() error {
+		var s struct {
+			Problem string
+			Hosts   []hostStatus
+			Members []struct {
+				Name string
+				Host bool
+			}
+		}
+		must(t, json.Unmarshal([]byte(r.cluster(t, "status", "--json")), &s))
+		if s.Problem != "" {
+			return errors.New(s.Problem)
+		}
+		for _, m := range s.Members {
+			if m.Host {
+				all[m.Name] = hostStatus{State: "not registered"}
+			}
+		}
+		for _, h := range s.Hosts {
+			all[h.Name] = h
+		}
+		return nil
+	})
+	return all
+}
+
+// settle waits until the hosts that are alive are up, and if that is all of them, until any one may fail.
+func (r *region) settle(t testing.TB) {
+	t.Helper()
+	eventually(t, "hosts come up", func() error {
+		status := r.status(t)
+		for _, h := range r.hosts {
+			s, ok := status[h.name]
+			if ok && h.alive() && (s.State != "up" || s.Address != h.ip) {
+				return fmt.Errorf("%s: %+v", h.name, s)
+			}
+			h.id = s.ID
+		}
+		return nil
+	})
+	if !slices.ContainsFunc(r.hosts, func(h *host) bool { return !h.alive() }) {
+		_, err := r.alive().ClusterWhen(*patience, harness.Cluster.Settled)
+		must(t, err)
+	}
+}
+
+// find returns the host of an instance, and what that says of it.
+func (r *region) find(t testing.TB, id string) (on *host, i instanceStatus) {
+	t.Helper()
+	eventually(t, "host of "+id, func() error {
+		status := r.status(t)
+		for _, on = range r.hosts {
+			for _, i = range status[on.name].Instances {
+				if i.ID == id {
+					return nil
+				}
+			}
+		}
+		return errors.New("none has it")
+	})
+	return on, i
+}
+
+func (r *region) hostOf(t testing.TB, id string) *host {
+	t.Helper()
+	h, _ := r.find(t, id)
+	return h
+}
