@@ -159,7 +159,7 @@ func (n *Node) start() error {
 	n.store.engine.Store(engine)
 	n.Refresh()
 	n.tasks.Go(func() {
-		for peer.Sleep(n.life, 200*time.Millisecond) {
+		for peer.Sleep(n.life, peer.UntilTick(250*time.Millisecond)) {
 			n.store.setCoordinator(engine.Leads(kv.Control))
 			n.Refresh()
 		}

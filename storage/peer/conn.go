@@ -153,6 +153,9 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 // Finish returns the last frame of a call, and ends the call.
 func (c *Conn) Finish() ([]byte, error) {
 	p, err := c.Receive(nil)
+	if err == nil && c.link != nil {
+		c.link.answered.Store(true)
+	}
 	c.end(err == nil)
 	return p, err
 }

@@ -20,6 +20,7 @@ type link struct {
 	life        context.Context
 	cancel      context.CancelFunc
 	down        atomic.Bool
+	answered    atomic.Bool // a call since the last ping, which spares the next one
 
 	mu   sync.Mutex
 	all  map[*Conn]bool
@@ -53,13 +54,17 @@ func (l *link) watch() {
 			l.closeAll()
 			pause /= 2
 		}
-		if !Sleep(l.life, pause) {
+		if !Sleep(l.life, UntilTick(pause)) {
 			return
 		}
 	}
 }
 
 func (l *link) ping() error {
+	if l.answered.Swap(false) && !l.down.Load() {
+		return nil
+	}
+	defer l.answered.Store(false)
 	ctx, cancel := context.WithTimeout(l.life, l.n.cfg.Timeout)
 	defer cancel()
 	c, err := l.open(ctx, ping, nil)

@@ -281,3 +281,9 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 	return ctx.Err() == nil
 }
+
+// UntilTick returns the time until the clock shows the next multiple of every. Regular work that waits so wakes an idle process
+// once for all of it, and waking costs more than the work.
+func UntilTick(every time.Duration) time.Duration {
+	return every - time.Duration(time.Now().UnixNano())%every
+}

@@ -90,7 +90,7 @@ func (g *group) run() {
 	for {
 		var again <-chan time.Time
 		if term := g.raft.CurrentTerm(); g.leads(term) {
-			pause := g.st.cfg.Election
+			pause := peer.UntilTick(g.st.cfg.Election)
 			if l := g.leadership(term); !g.begin(l) || g.reconfigure(l) {
 				pause = retryPause
 			}

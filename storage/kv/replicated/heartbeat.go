@@ -14,14 +14,20 @@ import (
 type beats struct {
 	mu   sync.Mutex
 	next map[string]*beat // by member
+	last map[string]*beat // that has ended
 }
 
-// beat is one call. The request has a shard and a term for each heartbeat, and the answer a byte.
+// beat is one call. The request has a shard and a term for each heartbeat. The answer has a byte for each, and then the commit
+// index of every shard.
 type beat struct {
 	count  int
 	fields peer.Message
-	done   chan struct{} // closed when answer is set
-	answer *peer.Decoder
+	done   chan struct{} // closed when the rest is set
+
+	sent      time.Time
+	taken     []byte
+	committed positions // none from the version before
+	err       error
 }
 
 // heartbeat sends a heartbeat with the next beat. If it is not taken, the member has another term or is of the version before,
@@ -38,19 +44,43 @@ func (g *group) heartbeat(to string, term uint64) (taken bool, err error) {
 	b.count, b.fields = at+1, b.fields.Uint(uint64(g.shard), term)
 	all.mu.Unlock()
 	if at == 0 {
-		every := g.st.cfg.Election / 4 // for all members at once, which wakes an idle process less often
-		peer.Sleep(g.st.life, every-time.Duration(time.Now().UnixNano())%every)
-		all.mu.Lock()
-		delete(all.next, to)
-		all.mu.Unlock()
-		b.answer = g.call(g.st.life, to, append(g.request(opBeat).Uint(uint64(b.count)), b.fields...))
-		close(b.done)
+		g.sendBeat(to, b)
 	}
 	<-b.done
-	if _, refused := errors.AsType[peer.RemoteError](b.answer.Err); refused {
+	if _, refused := errors.AsType[peer.RemoteError](b.err); refused {
 		return false, nil
 	}
-	return at < len(b.answer.Rest) && b.answer.Rest[at] == 1, b.answer.Err
+	return at < len(b.taken) && b.taken[at] == 1, b.err
+}
+
+func (g *group) sendBeat(to string, b *beat) {
+	defer close(b.done)
+	peer.Sleep(g.st.life, peer.UntilTick(g.st.cfg.Election/4))
+	all := &g.st.beats
+	all.mu.Lock()
+	delete(all.next, to)
+	all.mu.Unlock()
+	b.sent = time.Now()
+	d := g.call(g.st.life, to, append(g.request(opBeat).Uint(uint64(b.count)), b.fields...))
+	if b.taken, b.err = d.Rest, d.Err; len(d.Rest) > b.count {
+		b.committed = decodePositions(&peer.Decoder{Rest: d.Rest[b.count:]})
+	}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.last[to] = b
+}
+
+// knows reports whether a member has just said that it has committed all that req would tell it. While nobody writes, the
+// library repeats the commit index of each shard to each member.
+func (g *group) knows(id string, req *raft.AppendEntriesRequest) bool {
+	if len(req.Entries) > 0 {
+		return false
+	}
+	all := &g.st.beats
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	b := all.last[id]
+	return b != nil && time.Since(b.sent) < g.st.cfg.Election/3 && int(g.shard) < len(b.committed) && b.committed[g.shard] == req.PrevLogEntry
 }
 
 func (st *Store) serveBeat(leader string, d *peer.Decoder) (answer peer.Message, err error) {
@@ -61,5 +91,9 @@ func (st *Store) serveBeat(leader string, d *peer.Decoder) (answer peer.Message,
 			st.groups[s].offer(&raft.AppendEntriesRequest{RPCHeader: header(leader), Term: term})
 		}
 	}
-	return answer, d.Err
+	committed := make(positions, len(st.groups))
+	for s, g := range st.groups {
+		committed[s] = g.raft.CommitIndex()
+	}
+	return committed.append(answer), d.Err
 }

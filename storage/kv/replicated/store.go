@@ -83,7 +83,7 @@ func Open(cfg Config) (*Store, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	st := &Store{cfg: cfg, id: cfg.Node.ID(), opened: make(chan struct{})}
-	st.beats.next = make(map[string]*beat)
+	st.beats.next, st.beats.last = make(map[string]*beat), make(map[string]*beat)
 	st.members.Store(new([]Member))
 	st.life, st.end = context.WithCancelCause(context.Background())
 	for s := range kv.Shard(cfg.State.Shards()) {

@@ -75,6 +75,10 @@ func (t transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *ra
 	<-t.started
 	l := t.leadership(req.Term)
 	if !isHeartbeat(req) {
+		if !t.stalled() && t.knows(string(id), req) {
+			*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true} // without entries it counts towards no commit
+			return nil
+		}
 		l.awaitOldLeases()
 		return t.retry(id, req.Term, func() error { return t.sendEntries(string(id), req, resp) })
 	}

@@ -111,7 +111,7 @@ func (g *group) mayAsk(id string) error {
 // witness records how far the other members are, and notices when this one is no longer outdated.
 func (st *Store) witness() {
 	control := st.groups[kv.Control]
-	for peer.Sleep(st.life, 2*st.cfg.Election) {
+	for peer.Sleep(st.life, peer.UntilTick(2*st.cfg.Election)) {
 		var all sync.WaitGroup
 		for _, s := range control.servers() {
 			if id := string(s.ID); id != st.id {
