@@ -30,7 +30,7 @@ again() {
 wanted="awscli:/usr/bin/aws restic:restic rclone:rclone s3cmd:s3cmd s3fs:s3fs curl:curl sqlite3:sqlite3 chromium-headless-shell:chromium-headless-shell
 	debootstrap:/usr/sbin/debootstrap gcc:gcc
 	python3:/usr/bin/python3 nodejs:node npm:npm
-	nftables:nft iproute2:ip busybox:busybox"
+	nftables:nft iproute2:ip busybox:busybox strace:strace"
 missing=""
 for pair in $wanted; do
 	command -v "${pair#*:}" >/dev/null 2>&1 || missing="$missing ${pair%%:*}"
