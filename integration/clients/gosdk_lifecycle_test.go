@@ -163,8 +163,7 @@ func TestLifecycleIsLogged(t *testing.T) {
 			t.Fatalf("the rules did not end: %+v", l)
 		}
 	}
-	must[struct{}](t)(struct{}{}, s.Stop(ctx)) // which delivers
-	must[struct{}](t)(struct{}{}, s.Start())
+	must[struct{}](t)(struct{}{}, s.RestartAll(ctx)) // a server that stops delivers its logs
 	line := regexp.MustCompile(`(?m)^[0-9a-f]{64} (\S+) \[\S+ \+0000\] - AmazonS3 [0-9A-F]{16} (S3\.\S+) (\S+) "-" - - - (\S+) - - "-" "-" (\S+) \S+ - - - - - - -$`)
 	var got []string
 	markers := map[string]string{}

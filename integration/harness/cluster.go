@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -54,10 +55,10 @@ func (s *Server) Token() (string, error) {
 	return strings.TrimSpace(out), err
 }
 
-// inCluster starts two members if the environment asks for a cluster, and returns the options by which a third joins them.
-func inCluster(t testing.TB, opts Options) Options {
+// inCluster starts two members if the environment asks for a cluster, and returns them with the options by which a third joins.
+func inCluster(t testing.TB, opts Options) (_ Options, others []*Server) {
 	if os.Getenv("AUREOLE_TEST_CLUSTER") == "" {
-		return opts
+		return opts, nil
 	}
 	env := append(opts.Env, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=2s")
 	opts.Env = env
@@ -72,6 +73,20 @@ func inCluster(t testing.TB, opts Options) Options {
 			t.Fatal(err)
 		}
 		opts.Env = append([]string{"AUREOLE_JOIN=" + token}, env...)
+		others = append(others, s)
 	}
-	return opts
+	return opts, others
+}
+
+// RestartAll stops and starts the server, and one after the other the members that Start has started with it.
+func (s *Server) RestartAll(ctx context.Context) error {
+	for _, m := range append([]*Server{s}, s.others...) {
+		if err := m.Stop(ctx); err != nil {
+			return err
+		}
+		if err := m.Start(); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -48,6 +48,8 @@ type Server struct {
 	bin  string
 	args []string
 
+	others []*Server // see inCluster
+
 	mu      sync.Mutex
 	cmd     *exec.Cmd
 	exited  chan struct{}

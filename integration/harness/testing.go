@@ -15,10 +15,12 @@ func Start(t testing.TB, opts Options) *Server {
 	if opts.Dir == "" {
 		opts.Dir = t.TempDir()
 	}
-	s, err := New(inCluster(t, opts))
+	opts, others := inCluster(t, opts)
+	s, err := New(opts)
 	if err != nil {
 		t.Fatalf("start server: %v", err)
 	}
+	s.others = others
 	t.Cleanup(func() { finish(t, s) })
 	return s
 }
