@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -127,6 +128,30 @@ func TestRecoverTheSurvivorOfTwo(t *testing.T) {
 	c := b.add()
 	wantError(t, a.Start(), "was removed")
 	c.check(28)
+}
+
+// Only a and b have the last objects, and c has heard nothing of b since its folder was copied.
+func TestOlderCopyOfAFolder(t *testing.T) {
+	a, b, c := three(t)
+	a.fill(0, 1)
+	c.Kill()
+	b.Kill()
+	older := t.TempDir()
+	sh(t, `cp -a "$1"/. "$2"`, b.disk, older)
+	must(t, b.Start())
+	a.fill(1, 7)
+	a.Kill()
+	b.Kill()
+	sh(t, `rm -r "$1"/*; cp -a "$2"/. "$1"`, b.disk, older)
+	must(t, b.Launch())
+	must(t, c.Launch())
+	eventually(t, "the warning", func() error { return exec.Command("grep", "-q", "is a copy", b.LogFile).Run() })
+	time.Sleep(2 * time.Second) // for an election that must not succeed
+	must(t, a.Start())
+	c.check(7)
+	if log := a.LogTail(1 << 20); strings.Contains(log, "is a copy") {
+		t.Errorf("a folder that was left alone is taken for a copy:\n%s", log)
+	}
 }
 
 func TestAnyMemberAnswers(t *testing.T) {

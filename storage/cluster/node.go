@@ -24,6 +24,7 @@ type Config struct {
 	Files    map[string][]byte // further secrets that new members get
 	Listener net.Listener
 	Election time.Duration // see replicated.Config
+	Copied   bool          // see replicated.Config; Resume records it in the log
 	Logger   *slog.Logger
 
 	// OpenLog opens the store for the logs. If empty is set, it removes an existing one first.
@@ -151,7 +152,7 @@ func (n *Node) found() (err error) {
 func (n *Node) start() error {
 	c := replicated.Default()
 	c.State, c.Log, c.Node, c.Logger = n.store.Store, n.log, n.Node, n.cfg.Logger
-	c.Election, c.Timeout = n.cfg.Election, 20*n.cfg.Election
+	c.Election, c.Timeout, c.Copied = n.cfg.Election, 20*n.cfg.Election, n.cfg.Copied
 	engine, err := replicated.Open(c)
 	if err != nil {
 		return err

@@ -5,6 +5,7 @@
 //	DATA/LOCK           locked by the process that uses the folder
 //	DATA/store/         the transactional store (Pebble)
 //	DATA/store-log/     its replicated logs, on a member of a cluster
+//	DATA/original       tells the folder of a member from its copies
 //	DATA/blobs/         the device of this folder
 //	DATA/aureole-device.json  which device that is; other data folders have only this file and blobs/
 //	DATA/node.key       encrypts stored secrets (mode 0600)

@@ -130,7 +130,18 @@ func (s *Server) openCluster(ctx context.Context) error {
 	if t, err := cluster.ParseToken(s.cfg.Join); err == nil && !bytes.Equal(t.Authority, n.Authority()) {
 		return fmt.Errorf("join: %s belongs to another cluster than the token", s.dir.Path())
 	}
-	return n.Resume(ctx, m.Seeds)
+	if err := n.Resume(ctx, m.Seeds); err != nil {
+		return err
+	}
+	s.markOriginal()
+	return nil
+}
+
+// markOriginal only warns, because a member must start on a full disk.
+func (s *Server) markOriginal() {
+	if err := s.dir.MarkOriginal(); err != nil {
+		s.log.Warn("a copy of this folder may not be told from it", "err", err)
+	}
 }
 
 func (s *Server) openNode() (*cluster.Node, error) {
@@ -147,7 +158,9 @@ func (s *Server) openNode() (*cluster.Node, error) {
 	n, err := cluster.Listen(s.store, cluster.Config{
 		Self: s.self(), Region: s.cfg.Region, Secret: secret, Files: files, Listener: s.member.listener,
 		Election: s.cfg.ElectionTimeout, Logger: s.log.With("part", "cluster"), OpenLog: s.openLog,
+		Copied: s.dir.Membership() != nil && s.dir.Copied(),
 		Founded: func() error {
+			s.markOriginal()
 			defer s.writeSpares() // they must not start as a single server
 			return s.dir.SetMembership(&datadir.Membership{Address: s.member.address})
 		},

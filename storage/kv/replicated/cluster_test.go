@@ -253,6 +253,32 @@ func TestMemberFromAnOlderCopyElectsNobody(t *testing.T) {
 	}
 }
 
+// As before, but c has heard nothing of b since the copy.
+func TestCopyWithoutAWitnessElectsNobody(t *testing.T) {
+	withThree(t, func(t *testing.T, c *cluster) {
+		c.must(put(c.member("b"), 0, "k", "old"))
+		c.cutPower("c")
+		older := c.disks["b"].CrashClone(vfs.CrashCloneCfg{})
+		c.must(put(c.member("b"), 0, "k", "new"))
+		c.cutPower("a", "b")
+		c.disks["b"] = older
+		c.startCopies("b")
+		c.cutPower("b") // it is told only once
+		c.must(c.start("b", "c"))
+		if v, err := c.member("c").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
+			t.Fatalf("read %q, %v; want ErrUnavailable", v.Data, err)
+		}
+		c.startCopies("a") // now no majority is without a copy
+		c.settle()
+		c.want("c", 0, "k", "new")
+		time.Sleep(5 * time.Second)
+		c.cutPower("a", "b")
+		c.must(c.start("b"))
+		c.settle()
+		c.want("b", 0, "k", "new")
+	})
+}
+
 // A writer counts in one shard and then in the other, so at no moment is the second ahead.
 func TestPauseShowsOneMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

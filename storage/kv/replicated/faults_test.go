@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/anishathalye/porcupine"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
@@ -129,6 +130,18 @@ func (c *cluster) fault() string {
 				c.isolate(ids[c.rng.IntN(len(ids))])
 				time.Sleep(time.Duration(c.rng.Int64N(int64(800 * time.Millisecond))))
 			}
+		}},
+		{"older copy", func() { // it meets a member that has missed the same writes, while a third is away
+			c.settle()
+			c.isolate(ids[1])
+			older := c.disks[ids[0]].CrashClone(vfs.CrashCloneCfg{})
+			last()
+			c.cutPower(ids[0], ids[2])
+			c.disks[ids[0]] = older
+			c.startCopies(ids[0])
+			cut(nil)
+			c.must(c.start(ids[2]))
+			c.settle()
 		}},
 		{"join or removal", func() {
 			if len(ids) == 3 || len(ids) == 4 && c.rng.IntN(2) == 0 {

@@ -42,6 +42,7 @@ type group struct {
 	importing turn
 	digest    atomic.Pointer[digest]
 	outdated  atomic.Bool               // see witness.go
+	owed      atomic.Uint64             // an outdated member was seen to apply its log so far
 	resumes   atomic.Pointer[time.Time] // see Pause
 
 	mu        sync.Mutex

@@ -112,6 +112,7 @@ type cluster struct {
 	rng     *rand.Rand
 	disks   map[string]*vfs.MemFS
 	members []replicated.Member
+	copied  bool // members that start are told that their disks are copies
 
 	mu      sync.Mutex
 	running map[string]*member
@@ -180,7 +181,7 @@ func (c *cluster) setRole(id string, r replicated.Role) {
 func (c *cluster) start(ids ...string) error {
 	for _, id := range ids {
 		m := &member{cfg: replicated.Default()}
-		m.cfg.Kept = 16
+		m.cfg.Kept, m.cfg.Copied = 16, c.copied
 		disk := errorfs.Wrap(c.disks[id], errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if m.broken.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose {
 				return syscall.EIO
@@ -196,6 +197,12 @@ func (c *cluster) start(ids ...string) error {
 		c.mu.Unlock()
 	}
 	return nil
+}
+
+func (c *cluster) startCopies(ids ...string) {
+	c.copied = true
+	c.must(c.start(ids...))
+	c.copied = false
 }
 
 func (c *cluster) stop(ids ...string) {

@@ -48,6 +48,8 @@ type Config struct {
 	Timeout  time.Duration // how long a read or a commit waits for a majority
 	Kept     uint64        // entries that a log keeps for members that are behind; beyond that they get a snapshot
 
+	Copied bool // State and Log are copies, so they may lack what this member has confirmed
+
 	Logger *slog.Logger // nil discards all messages
 }
 
@@ -65,6 +67,7 @@ type Store struct {
 
 	opened    chan struct{} // closed when groups is complete
 	recalling sync.Mutex
+	marked    bool // the log has keyOutdated; guarded by recalling
 	beats     beats
 
 	life  context.Context // ends when the store fails or is closed
@@ -93,6 +96,9 @@ func Open(cfg Config) (*Store, error) {
 		}
 		st.groups = append(st.groups, g)
 		st.tasks.Go(g.run)
+	}
+	if err := st.loadOutdated(); err != nil {
+		return nil, errors.Join(fmt.Errorf("replicated: %w", err), st.Close())
 	}
 	close(st.opened)
 	cfg.Node.Handle(peer.Store, st.serve)

@@ -133,7 +133,9 @@ func (t transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, req *raft
 }
 
 func (t transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	if err := t.mayAsk(string(id)); err != nil {
+	if err := t.mayAsk(string(id)); errors.Is(err, errOutdated) {
+		return t.askAll(req, resp)
+	} else if err != nil {
 		return err
 	}
 	return t.callJSON(id, opPreVote, req, resp)

@@ -6,19 +6,24 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 // A member that is started from an older copy of its disk has forgotten entries that it has confirmed. With a member that has
 // missed them, it could elect a leader that lacks them. So members remember how far the others have applied their logs, and
-// remind each other of that regularly and before each election. One that has less is outdated: it has no part in the elections of
-// a shard until it has caught up with a leader that was elected without it.
+// remind each other of that regularly and before each election. One that has less is outdated, and so is one that knows its disk
+// to be a copy. Until it has caught up with a leader, it has a part only in elections that all voters of the shard agree to.
 
-var errOutdated = errors.New("an outdated member has no part in elections")
+var errOutdated = errors.New("an outdated member has a part only in unanimous elections")
 
-// keyWitness and the id of a member is the key of its positions, in the control shard of Config.Log.
-const keyWitness = "Witness "
+// Keys in the control shard of Config.Log.
+const (
+	keyWitness  = "Witness " // and the id of a member: its positions
+	keyOutdated = "Outdated" // exists while this member is outdated in any shard
+)
 
 // positions has a position for each shard.
 type positions []uint64
@@ -50,16 +55,46 @@ func (st *Store) recall(witness string, seen positions) {
 			continue
 		}
 		st.recalling.Lock()
-		defer st.recalling.Unlock()
-		if !slices.ContainsFunc(st.groups, func(g *group) bool { return g.outdated.Load() }) {
+		g.owed.Store(max(g.owed.Load(), seen[s]))
+		if !st.marked {
 			st.cfg.Logger.Error("this member was started from an older copy of its folder; it does not vote until it has caught up",
 				"shard", s, "entries", have, "before", seen[s], "witness", witness)
-			for _, g := range st.groups { // nobody may have seen its last entries of the other shards
-				g.outdated.Store(true)
-			}
+			st.markOutdated() // nobody may have seen its last entries of the other shards
 		}
 		g.outdated.Store(true)
-		return
+		st.recalling.Unlock()
+	}
+}
+
+// loadOutdated finds out whether this member starts as an outdated one.
+func (st *Store) loadOutdated() error {
+	mark, err := st.groups[kv.Control].log.Get([]byte(keyOutdated))
+	if mark != nil || st.cfg.Copied {
+		st.cfg.Logger.Warn("the folder of this member is a copy; it does not vote until it has caught up, unless all members agree")
+		st.markOutdated()
+	}
+	return errors.Join(err, st.Err())
+}
+
+// markOutdated makes this member outdated in all shards, also after a restart.
+func (st *Store) markOutdated() {
+	for _, g := range st.groups {
+		g.outdated.Store(true)
+	}
+	b := new(kv.Batch)
+	b.Put([]byte(keyOutdated), []byte{1})
+	st.marked = st.groups[kv.Control].log.commit(b) == nil // otherwise the member has failed
+}
+
+// unmarkOutdated removes the mark if this member has caught up in all shards.
+func (st *Store) unmarkOutdated() {
+	st.recalling.Lock()
+	defer st.recalling.Unlock()
+	if st.marked && !slices.ContainsFunc(st.groups, func(g *group) bool { return g.outdated.Load() }) {
+		b := new(kv.Batch)
+		b.Delete([]byte(keyOutdated))
+		st.marked = st.groups[kv.Control].log.commit(b) != nil
+		st.cfg.Logger.Info("this member has caught up, and votes again")
 	}
 }
 
@@ -108,6 +143,27 @@ func (g *group) mayAsk(id string) error {
 	return err
 }
 
+// askAll gets a pre-vote only if all voters grant theirs. Then this member has every entry that any of them has kept, whatever
+// some have forgotten. So a cluster starts after all its folders were moved, but not if entries are known to be lost.
+func (t transport) askAll(req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	for _, id := range t.voters() {
+		if id == t.st.id {
+			continue
+		}
+		if _, _, err := t.remind(id); err != nil {
+			return err
+		}
+		seen := t.st.witnessed(id)
+		if req.LastLogIndex < t.owed.Load() || int(t.shard) < len(seen) && req.LastLogIndex < seen[t.shard] {
+			return errOutdated
+		}
+		if err := t.callJSON(raft.ServerID(id), opPreVote, req, resp); err != nil || !resp.Granted {
+			return err
+		}
+	}
+	return nil
+}
+
 // witness records how far the other members are, and notices when this one is no longer outdated.
 func (st *Store) witness() {
 	control := st.groups[kv.Control]
@@ -128,6 +184,7 @@ func (st *Store) witness() {
 			}
 		}
 		all.Wait()
+		st.unmarkOutdated()
 	}
 }
 

@@ -1,0 +1,53 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+)
+
+// originalFile contains its own time of birth. No program that copies files can keep that time; a snapshot of a disk does.
+const originalFile = "original"
+
+// birth returns the time at which a file was made, or its inode if the file system does not record that.
+func birth(name string) (string, error) {
+	var x unix.Statx_t
+	if unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_BTIME, &x) == nil && x.Mask&unix.STATX_BTIME != 0 {
+		return fmt.Sprintf("born %d.%09d\n", x.Btime.Sec, x.Btime.Nsec), nil
+	}
+	var s unix.Stat_t
+	if err := unix.Stat(name, &s); err != nil {
+		return "", fmt.Errorf("stat %s: %w", name, err)
+	}
+	return fmt.Sprintf("inode %d\n", s.Ino), nil
+}
+
+// Copied reports whether the folder is a copy of the one for which MarkOriginal was called last. In doubt it is.
+func (d *Dir) Copied() bool {
+	name := filepath.Join(d.path, originalFile)
+	recorded, err := os.ReadFile(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	born, err := birth(name)
+	return err != nil || born != string(recorded)
+}
+
+// MarkOriginal makes Copied false for this folder, and true for its copies. An earlier copy is told even if it is written
+// into the existing files.
+func (d *Dir) MarkOriginal() error {
+	name := filepath.Join(d.path, originalFile)
+	f, err := os.OpenFile(name+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	born, err := birth(f.Name())
+	if err := errors.Join(err, writeAndSync(f, []byte(born)), f.Close()); err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	return Rename(f.Name(), name)
+}
