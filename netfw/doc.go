@@ -32,6 +32,12 @@
 // never removes the tap of a desired interface, so running guests are not affected. If a guest was started but its
 // interface not plugged, Host.Interfaces reports it as Prepared; continue with step 4.
 //
+// # Several hosts
+//
+// ApplyCluster names the other hosts, and Network.Remote their interfaces. To move a running guest, connect its interface
+// on the target as Away, pause the guest, pass the source's Connections to the target's Track, and apply the new place on
+// all hosts. Encryption and the answers to ARP for public addresses end with the process.
+//
 // # What it needs
 //
 // Linux with nftables, tun and veth. The process must run as root, or have CAP_NET_ADMIN, CAP_SYS_ADMIN and

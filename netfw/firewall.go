@@ -16,6 +16,8 @@ func (n *network) firewall(want *Network, desired map[string]Interface) nft.Fire
 		DNS:      want.resolvers(),
 		Metadata: n.host.cfg.Metadata != nil,
 		Groups:   want.Groups,
+		Overlay:  want.VNI != 0,
+		Peers:    n.overlay.peers,
 	}
 	if n.taps == nil {
 		n.taps = n.translate(want, desired)
@@ -94,6 +96,7 @@ func (h *Host) uplinkAddress(network string) (netip.Addr, error) {
 	}
 	for a, owner := range taken {
 		if owner == name {
+			h.promised[a] = network
 			return a, nil
 		}
 	}
@@ -109,7 +112,7 @@ func (h *Host) uplinkAddress(network string) (netip.Addr, error) {
 }
 
 func (i *Interface) equal(o *Interface) bool {
-	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname &&
+	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname && i.Away == o.Away &&
 		slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
 }
 

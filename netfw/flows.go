@@ -12,14 +12,22 @@ import (
 type natBinding struct {
 	tap            string
 	public, source netip.Addr
+	remote         bool // the tap is on another host only
 }
 
-func natBindings(taps []nft.Tap) map[netip.Addr]natBinding {
-	m := make(map[netip.Addr]natBinding, len(taps))
-	for _, t := range taps {
+func (n *network) natBindings() map[netip.Addr]natBinding {
+	m := make(map[netip.Addr]natBinding, len(n.taps)+len(n.overlay.remote))
+	for _, t := range n.taps {
 		for _, a := range t.Addrs {
 			if _, taken := m[a.IP]; !taken {
-				m[a.IP] = natBinding{t.Name, a.Public, a.Source}
+				m[a.IP] = natBinding{t.Name, a.Public, a.Source, false}
+			}
+		}
+	}
+	for _, r := range n.overlay.remote {
+		for _, a := range r.Addresses {
+			if _, taken := m[a.IP]; !taken {
+				m[a.IP] = natBinding{tap: TapName(n.host.cfg.Prefix, r.ID), remote: true}
 			}
 		}
 	}
@@ -29,30 +37,36 @@ func natBindings(taps []nft.Tap) map[netip.Addr]natBinding {
 // endFlows deletes the tracked connections of addresses that now belong to another tap or are translated differently. had
 // lists the taps before the change. For a network of an earlier process, had is unknown, and that process may have been
 // killed before it deleted connections. So endFlows then deletes those that could not begin under the present rules.
-func (n *network) endFlows(want *Network, had []nft.Tap, adopts bool) error {
-	if !adopts && len(had) == len(n.taps) && (len(had) == 0 || &had[0] == &n.taps[0]) {
+// An interface that moves to another host keeps its connections with the guests that stay.
+func (n *network) endFlows(want *Network, had []nft.Tap, adopts, remoteChanged bool) error {
+	if !adopts && !remoteChanged && len(had) == len(n.taps) && (len(had) == 0 || &had[0] == &n.taps[0]) {
 		return nil // the same slice: the taps have not changed
 	}
-	now := natBindings(n.taps)
+	before, now := n.bindings, n.natBindings()
+	n.bindings = now
 	var lost []netip.Addr
 	var moved []netip.Addr
-	for a, s := range natBindings(had) {
+	for a, s := range before {
 		is := now[a]
 		if s.tap != is.tap {
 			lost = append(lost, a)
 		}
-		if s.public.IsValid() && (s.tap != is.tap || s.public != is.public) {
+		if s.public.IsValid() && (s.tap != is.tap || s.public != is.public && !is.remote) {
 			lost = append(lost, s.public)
 		}
-		if s.source.IsValid() && s.source != is.source {
+		if s.source.IsValid() && s.source != is.source || is.remote && !s.remote {
 			moved = append(moved, a)
 		}
 	}
-	anySource := slices.ContainsFunc(n.taps, func(t nft.Tap) bool { return t.AnySource })
+	anySource := slices.ContainsFunc(n.taps, func(t nft.Tap) bool { return t.AnySource }) ||
+		slices.ContainsFunc(n.overlay.peers, func(p nft.Peer) bool { return p.AnySource })
 	local := n.local(want)
 	plugged := make(map[string]bool, len(n.plugged))
 	for id := range n.plugged {
 		plugged[TapName(n.host.cfg.Prefix, id)] = true
+	}
+	for _, r := range n.overlay.remote {
+		plugged[TapName(n.host.cfg.Prefix, r.ID)] = true
 	}
 	// An address without a plugged guest has no valid connections: its former guest is gone.
 	nobodys := func(a netip.Addr) bool {
@@ -60,7 +74,7 @@ func (n *network) endFlows(want *Network, had []nft.Tap, adopts bool) error {
 	}
 	ends := func(f link.Flow) bool {
 		switch {
-		case slices.ContainsFunc(lost, f.Has):
+		case slices.ContainsFunc(lost, f.Has), now[f.Src].remote && now[f.ReplySrc].remote:
 			return true
 		case f.Src != f.ReplyDst && now[f.Src].source != f.ReplyDst, f.Dst != f.ReplySrc && now[f.ReplySrc].public != f.Dst:
 			return true

@@ -53,6 +53,8 @@ type Config struct {
 	Services []Service
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool
+	// TunnelSecret turns on the encryption of packets between hosts. All hosts need the same; nil means none.
+	TunnelSecret []byte
 	// Sockets is the maximum number of connections of all guests, including the sockets that are used to answer them. Zero
 	// means 4096.
 	Sockets int
@@ -97,7 +99,7 @@ type Counters struct {
 
 // Leftover is something that a Host has made and that belongs to no applied network.
 type Leftover struct {
-	// Kind is namespace, tap, uplink or table.
+	// Kind is namespace, tap, uplink, overlay, tunnel or table.
 	Kind string
 	Name string
 }

@@ -169,6 +169,9 @@ const (
 
 func playRole(role string) error {
 	ctx := context.Background()
+	if role == roleMember {
+		return playMember()
+	}
 	if role == rolePlain {
 		return playPlain(ctx)
 	}

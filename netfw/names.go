@@ -23,6 +23,13 @@ func tail(id string, n int) string {
 // uplinkName returns the name of a network's uplink in the host's namespace.
 func uplinkName(prefix, network string) string { return prefix + "u" + tail(network, 14-len(prefix)) }
 
+// publicOverlayName returns the name of the link to the public addresses on other hosts. The host's rules take it for an
+// uplink.
+func publicOverlayName(prefix string) string { return prefix + "uhosts" }
+
+// tunnelName returns the name of the link that encrypts.
+func tunnelName(prefix string) string { return prefix + "wire" }
+
 // alias returns the ifalias of a tap or an uplink. It identifies links that this Host made.
 func alias(prefix string, ids ...string) string {
 	return "aureole " + prefix + " " + strings.Join(ids, " ")

@@ -31,9 +31,11 @@ type network struct {
 	uplink     netip.Addr   // the network's address on the host, if it has one
 	public     []netip.Addr // the addresses that are routed to the uplink; nil if unknown
 	mtu        int
-	taps       []nft.Tap // the desired interfaces, converted for the firewall; nil if that is still to be done
-	settled    bool      // links and public addresses were configured without an error
-	staleFlows bool      // tracked connections may remain that should have been deleted
+	taps       []nft.Tap                 // the desired interfaces, converted for the firewall; nil if that is still to be done
+	settled    bool                      // links and public addresses were configured without an error
+	staleFlows bool                      // tracked connections may remain that should have been deleted
+	bindings   map[netip.Addr]natBinding // as they were when connections were last ended
+	overlay    overlay
 	services
 }
 
@@ -83,6 +85,7 @@ func (n *network) apply(want *Network) error {
 		note("unplug", n.unplug(desired))
 	}
 	had, adopts := n.taps, !n.ready
+	moved := n.overlay.setRemote(want.Remote)
 	if !same {
 		n.taps = nil
 	}
@@ -97,10 +100,11 @@ func (n *network) apply(want *Network) error {
 	}
 	note("firewall", n.table.Apply(n.firewall(want, desired)))
 	note("router", n.ensureRouter(want))
+	note("overlay", n.ensureOverlay(want.VNI))
 	public := n.ensurePublic(desired, rest)
 	note("public addresses", public)
 	n.desired = desired
-	if !same || !n.published(want) {
+	if !same || moved || !n.published(want) {
 		n.publish(want)
 	}
 	note("services", n.serve())
@@ -109,7 +113,7 @@ func (n *network) apply(want *Network) error {
 		note("links", links)
 		n.settled = egress == nil && public == nil && links == nil
 	}
-	note("flows", n.endFlows(want, had, adopts))
+	note("flows", n.endFlows(want, had, adopts, moved))
 	return errors.Join(errs...)
 }
 
@@ -243,6 +247,9 @@ func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
 		seen[n.uplink] = true
 	}
 	for _, i := range desired {
+		if i.Away {
+			continue
+		}
 		for _, a := range i.Addresses {
 			if a.Public.IsValid() {
 				seen[a.Public] = true
@@ -274,7 +281,7 @@ func (h *Host) routePublic(addrs map[netip.Addr]bool, network string) error {
 	for a := range addrs {
 		h.routed[a] = network
 	}
-	return nil
+	return h.announce()
 }
 
 // routedTo reports whether the network is the last one that the address was routed to. Another network may have taken the
@@ -358,7 +365,7 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 	its := func(_ netip.Addr, of string) bool { return of == id }
 	maps.DeleteFunc(h.promised, its)
 	maps.DeleteFunc(h.routed, its)
-	return nil
+	return h.announce()
 }
 
 // removeNamespace removes a namespace. It removes the links first, while the firewall is still in force.

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -34,14 +35,19 @@ type Host struct {
 	mu   struct {
 		sync.Mutex
 		closed   bool
-		prepared bool // the host's own namespace is configured
+		prepared bool         // the host's own namespace is configured
+		cluster  *nft.Cluster // nil on a single host
 		networks map[string]*network
 	}
+	cluster  cluster
+	underlay atomic.Pointer[link.Underlay] // nil until the host has joined a cluster
 	// allocate guards promised and routed. It is held while a network gets its address on the host or the routes of its
 	// public addresses. promised says for which network an address is reserved, routed to which network it is routed.
 	allocate sync.Mutex
 	promised map[netip.Addr]string
 	routed   map[netip.Addr]string
+	// announcer is nil on a single host. It is set with both allocate and cluster locked.
+	announcer *link.Announcer
 }
 
 // Open checks that the process has the necessary privileges and returns a Host. It changes nothing.
@@ -134,8 +140,8 @@ func (h *Host) Close() error {
 		n.close()
 		n.mu.Unlock()
 	}
-	h.outside.Close()
-	return nil
+	defer h.outside.Close()
+	return h.closeCluster()
 }
 
 // network returns an applied network. If there is none, it adds one if add is true, and returns ErrNotFound otherwise.
@@ -184,7 +190,7 @@ func (h *Host) prepare() error {
 		return nil
 	}
 	err := h.outside.ApplyOutside(nft.Outside{
-		Taps: h.cfg.Prefix + "t", Uplinks: h.cfg.Prefix + "u", Masquerade: h.cfg.Masquerade, Services: h.cfg.Services,
+		Taps: h.cfg.Prefix + "t", Uplinks: h.cfg.Prefix + "u", Masquerade: h.cfg.Masquerade, Services: h.cfg.Services, Cluster: h.mu.cluster,
 	})
 	if errors.Is(err, unix.ENOENT) { // the kernel returns this if it lacks the module for an expression
 		err = fmt.Errorf("%w: a module of nftables, such as nft_fib_inet: %w", ErrUnsupported, err)

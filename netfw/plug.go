@@ -138,6 +138,9 @@ func (n *network) setUp(l netlink.Link, i Interface, mtu int) error {
 		}
 		hosts = append(hosts, h)
 	}
+	if i.Away {
+		hosts = nil
+	}
 	if err := n.ns.EnsureTap(l, i.MAC, hosts, mtu); err != nil {
 		return err
 	}

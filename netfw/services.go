@@ -88,7 +88,7 @@ func (n *network) lease(index int) (dhcp.Lease, bool) {
 	}
 	s := v.subnets[i.Subnet]
 	l := dhcp.Lease{MAC: i.MAC, Addr: i.Addresses[0].IP, Subnet: s.CIDR, Router: gateway(s.CIDR), Domain: v.network.domain(),
-		Hostname: i.Hostname, MTU: v.network.mtu(), Metadata: nft.MetadataAddr}
+		Hostname: i.Hostname, MTU: n.host.guestMTU(&v.network), Metadata: nft.MetadataAddr}
 	if !v.network.NoDNS {
 		l.DNS = []netip.Addr{v.network.resolver()}
 	}
@@ -131,8 +131,8 @@ func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
 			add(r.Name, a)
 		}
 	}
-	for _, i := range interfaces {
-		for _, a := range i.Addresses {
+	addAll := func(addresses []Address) {
+		for _, a := range addresses {
 			name := a.Name
 			if name == "" {
 				name = hostLabel(a.IP) + "." + z.Domain
@@ -141,6 +141,14 @@ func (n *Network) zone(interfaces map[string]Interface) *dns.Zone {
 			if a.PublicName != "" {
 				add(a.PublicName, a.IP)
 			}
+		}
+	}
+	for _, i := range interfaces {
+		addAll(i.Addresses)
+	}
+	for _, r := range n.Remote {
+		if _, moving := interfaces[r.ID]; !moving {
+			addAll(r.Addresses)
 		}
 	}
 	return z

@@ -86,8 +86,9 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	for _, n := range h.mu.networks {
 		networks = append(networks, n)
 	}
+	member := h.mu.cluster != nil
 	h.mu.Unlock()
-	mine := map[string]bool{}
+	mine := map[string]bool{publicOverlayName(h.cfg.Prefix): member, tunnelName(h.cfg.Prefix): member && h.cfg.TunnelSecret != nil}
 	for _, n := range networks {
 		n.mu.Lock()
 		if n.removed { // what a failed Remove left is a leftover, too
@@ -122,10 +123,14 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 		kind := "tap"
 		if l.Type() == "veth" {
 			kind = "uplink"
+		} else if a.Name == publicOverlayName(h.cfg.Prefix) {
+			kind = "overlay"
+		} else if a.Name == tunnelName(h.cfg.Prefix) {
+			kind = "tunnel"
 		}
 		left = append(left, Leftover{kind, a.Name})
 	}
-	if len(networks) == 0 {
+	if len(networks) == 0 && !member {
 		there, err := h.outside.Exists()
 		if err != nil {
 			return nil, err
@@ -160,9 +165,11 @@ func (h *Host) Sweep(ctx context.Context) ([]Leftover, error) {
 		switch l.Kind {
 		case "namespace":
 			err = h.removeNamespace(l.Name)
+		case "tunnel":
+			err = link.DeleteTunnel(l.Name, OverlayPort)
 		case "table":
 			h.mu.Lock()
-			if len(h.mu.networks) == 0 {
+			if len(h.mu.networks) == 0 && h.mu.cluster == nil {
 				h.mu.prepared = false
 				err = h.outside.Remove()
 			}

@@ -27,6 +27,19 @@ type Network struct {
 	Groups []Group
 	// Interfaces are the network interfaces on this host.
 	Interfaces []Interface
+	// VNI identifies the network between hosts: 1 to MaxVNI, the same on all. 0 means that it is on this host alone.
+	VNI int
+	// Remote are the network interfaces on other hosts.
+	Remote []Remote
+}
+
+// Remote is the network interface of a guest on another host. The other fields are those of Interface.
+type Remote struct {
+	// Host is one of Cluster.Hosts. Packets for the addresses go there, and packets from them must come from there.
+	Host      netip.Addr
+	ID        string
+	Addresses []Address
+	AnySource bool
 }
 
 // Subnet is a subnet of a network. The router has its first address.
@@ -54,6 +67,9 @@ type Interface struct {
 	AnySource bool
 	// Hostname is the host name that DHCP gives the guest. Empty means a name made of the address, such as ip-10-0-0-5.
 	Hostname string
+	// Away says that the guest runs on another host, or may. It has its tap and its rules here, but its addresses are
+	// neither routed to the tap nor announced. While a guest moves, its interface is also among Network.Remote.
+	Away bool
 }
 
 // Address is a private address of an interface and its translation.

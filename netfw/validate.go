@@ -12,12 +12,14 @@ var validID = regexp.MustCompile(`^[a-z]+-[0-9a-f]{1,32}$`)
 
 var validPrefix = regexp.MustCompile(`^[a-z][a-z0-9]{1,2}$`)
 
+const maxMTU = 9500
+
 // check returns an error if the network as a whole is invalid.
 func (n *Network) check() error {
 	if !validID.MatchString(n.ID) {
 		return fmt.Errorf("%w: network id %q", ErrInvalid, n.ID)
 	}
-	if n.MTU != 0 && (n.MTU < 576 || n.MTU > 9500) {
+	if n.MTU != 0 && (n.MTU < 576 || n.MTU > maxMTU) {
 		return fmt.Errorf("%w: %s: MTU %d", ErrInvalid, n.ID, n.MTU)
 	}
 	if !slices.ContainsFunc(n.CIDRs, func(p netip.Prefix) bool { return p.Addr().Is4() }) {
@@ -26,6 +28,14 @@ func (n *Network) check() error {
 	for _, p := range n.CIDRs {
 		if !p.IsValid() || p.Addr().Is4In6() || p.Bits() == 0 {
 			return fmt.Errorf("%w: %s: block %s", ErrInvalid, n.ID, p)
+		}
+	}
+	if n.VNI < 0 || n.VNI > MaxVNI || n.VNI == 0 && len(n.Remote) > 0 {
+		return fmt.Errorf("%w: %s: VNI %d", ErrInvalid, n.ID, n.VNI)
+	}
+	for _, r := range n.Remote {
+		if !r.Host.Is4() || slices.ContainsFunc(r.Addresses, func(a Address) bool { return !n.contains(a.IP) }) {
+			return fmt.Errorf("%w: %s: addresses of interface %s on host %s", ErrInvalid, n.ID, r.ID, r.Host)
 		}
 	}
 	seen := map[string]bool{}

@@ -32,7 +32,7 @@ type view struct {
 func (n *network) publish(want *Network) {
 	v := &view{network: *want, subnets: make(map[string]Subnet, len(want.Subnets)), interfaces: n.desired,
 		byAddr: make(map[netip.Addr]string, len(n.desired))}
-	v.network.Groups, v.network.Interfaces = nil, nil
+	v.network.Groups, v.network.Interfaces, v.network.Remote = nil, nil, nil
 	// Copy the slices, because the caller may change them later.
 	v.network.CIDRs, v.network.Subnets, v.network.Records = slices.Clone(want.CIDRs), slices.Clone(want.Subnets), slices.Clone(want.Records)
 	for k := range v.network.Records {

@@ -237,6 +237,8 @@ func shape(o object) *nftables.Set {
 		s.KeyType, s.Counter = nftables.TypeIFName, true
 	case macAddresses, anySource:
 		s.KeyType = concat(nftables.TypeIFName, nftables.TypeEtherAddr)
+	case hostMACs:
+		s.KeyType = concat(nftables.TypeIPAddr, nftables.TypeEtherAddr)
 	case bound6:
 		s.KeyType = concat(nftables.TypeIFName, nftables.TypeEtherAddr, nftables.TypeIP6Addr)
 	case bound:

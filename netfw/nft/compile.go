@@ -179,6 +179,12 @@ func compileBase(f Firewall, places int) desiredObjects {
 		byPlace(expr.MetaKeyIIFNAME, outgoing, places), []rule{counted(expr.MetaKeyIIFNAME, deniedOut)})
 	in := slices.Concat([]rule{established}, byPlace(expr.MetaKeyOIFNAME, incoming, places), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
 	local := []rule{accepts("loopback", iif("lo")), established}
+	if f.Overlay {
+		// Each host applies the groups of its own guest, and passes nothing on for others.
+		out = append(out, accepts("from another host", iif(Overlay)))
+		in = append(in, drops("from another host, to no guest", iif(Overlay)), accepts("to another host", oif(Overlay), iifNot(Uplink)))
+		local = append(local, drops("from another host", iif(Overlay)))
+	}
 	if f.Uplink {
 		guard = append(guard, accepts("uplink", iif(Uplink)))
 		guardARP = append(guardARP, accepts("uplink", iif(Uplink)))
@@ -216,6 +222,9 @@ func compileBase(f Firewall, places int) desiredObjects {
 		base(inet, "local", nftables.ChainTypeFilter, nftables.ChainHookInput, 0, nftables.ChainPolicyDrop, local),
 	}}
 	u.sets = sets(places)
+	if f.Overlay {
+		u.elements = append(u.elements, element{object{inet, spoofed}, string(ifname(Overlay)), ""})
+	}
 	if f.Uplink {
 		u.chains = append(u.chains,
 			base(inet, "from_outside", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -100, nftables.ChainPolicyAccept, []rule{

@@ -46,6 +46,9 @@ type Firewall struct {
 	Metadata bool
 	Groups   []Group
 	Taps     []Tap
+	// Overlay says that the namespace has an interface with the name Overlay, by which Peers send.
+	Overlay bool
+	Peers   []Peer
 }
 
 // Uplink is the name of the interface that connects the namespace with the host.
@@ -148,7 +151,7 @@ func (g *Group) validate() error {
 
 func (t *Tap) validate() error {
 	switch {
-	case !validName(t.Name) || len(t.Name) > 15 || t.Name == Uplink:
+	case !validName(t.Name) || len(t.Name) > 15 || t.Name == Uplink || t.Name == Overlay:
 		return fmt.Errorf("%w: tap name %q", ErrInvalid, t.Name)
 	case len(t.MAC) != 6 || t.MAC[0]&1 != 0:
 		return fmt.Errorf("%w: tap %s has MAC %q", ErrInvalid, t.Name, t.MAC)

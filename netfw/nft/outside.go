@@ -18,6 +18,8 @@ type Outside struct {
 	Masquerade bool
 	// Services lists the ports of the host that packets from the uplinks may reach.
 	Services []Service
+	// Cluster is nil on a single host.
+	Cluster *Cluster
 }
 
 // Service is a port of the host.
@@ -62,10 +64,14 @@ func (t *Table) ApplyOutside(o Outside) error {
 
 func compileOutside(o Outside) desiredObjects {
 	// A tap that waits for its guest has no firewall yet, so its packets are dropped.
-	u := desiredObjects{chains: []chain{{object{inet, format}, nil, nil},
-		{object{inet, "guard"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept}, []rule{
-			{text: "unplugged taps " + o.Taps, exprs: join(named(expr.MetaKeyIIFNAME, o.Taps), one(drop()))}}},
-		{object{inet, "to_host"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookPrerouting, beforeDNAT, nftables.ChainPolicyAccept}, toHost(o)}}}
+	guard := []rule{{text: "unplugged taps " + o.Taps, exprs: join(named(expr.MetaKeyIIFNAME, o.Taps), one(drop()))}}
+	var u desiredObjects
+	if o.Cluster != nil {
+		u, guard = o.Cluster.compile(), append(guard, o.Cluster.guard(o.Uplinks)...)
+	}
+	u.chains = append(u.chains, chain{object{inet, format}, nil, nil},
+		chain{object{inet, "guard"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept}, guard},
+		chain{object{inet, "to_host"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookPrerouting, beforeDNAT, nftables.ChainPolicyAccept}, toHost(o)})
 	if !o.Masquerade {
 		return u
 	}
@@ -99,11 +105,18 @@ func toHost(o Outside) []rule {
 		{text: "not from uplinks " + o.Uplinks, exprs: match{loadMeta(expr.MetaKeyIIFNAME), differs([]byte(o.Uplinks)), accept()}},
 		{text: "answers", exprs: join(tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), one(accept()))},
 	}
+	if o.Cluster != nil {
+		rules = append(rules, o.Cluster.toHosts(o.Services)...)
+	}
 	for _, s := range o.Services {
 		rules = append(rules, rule{text: "service " + s.String(), exprs: join(s.match(), one(accept()))})
 	}
-	return append(rules, rule{text: "to the host", exprs: match{
-		&expr.Fib{Register: reg, FlagDADDR: true, ResultADDRTYPE: true}, differs(native32(unix.RTN_UNICAST)), drop()}})
+	return append(rules, rule{text: "to the host", exprs: join(toThisHost(), one(drop()))})
+}
+
+// toThisHost matches packets that the host would not forward.
+func toThisHost() match {
+	return match{&expr.Fib{Register: reg, FlagDADDR: true, ResultADDRTYPE: true}, differs(native32(unix.RTN_UNICAST))}
 }
 
 // Remove deletes the table. It is no error if there is none.

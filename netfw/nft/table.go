@@ -25,6 +25,7 @@ type Table struct {
 		places  int // number of groups per tap that the base supports
 		groups  map[string]*seen[Group]
 		taps    map[string]*seen[Tap]
+		peers   map[string]Peer
 		numbers numbers                   // numbers of the groups
 		round   uint64                    // number of the current Apply; units of earlier rounds are no longer wanted
 		clean   bool                      // the last Apply had no error, so all groups of every tap exist
@@ -92,7 +93,7 @@ func (t *Table) ensureLoaded() error {
 	}
 	t.mu.kernel, t.mu.base, t.mu.clean = m, nil, false
 	t.mu.groups, t.mu.taps, t.mu.units = map[string]*seen[Group]{}, map[string]*seen[Tap]{}, map[string]desiredObjects{}
-	t.mu.uses, t.mu.numbers = refCounts{}, m.numbers()
+	t.mu.uses, t.mu.numbers, t.mu.peers = refCounts{}, m.numbers(), map[string]Peer{}
 	return nil
 }
 
@@ -120,13 +121,14 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	p := &plan{}
 	t.mu.round++
 	places := places(f.Taps)
-	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Metadata != f.Metadata || !slices.Equal(b.DNS, f.DNS) || t.mu.places != places {
+	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata || !slices.Equal(b.DNS, f.DNS) || t.mu.places != places {
 		u := compileBase(f, places)
-		base := Firewall{Uplink: f.Uplink, Metadata: f.Metadata, DNS: slices.Clone(f.DNS)}
+		base := Firewall{Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS)}
 		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.places = &base, places }})
 	}
 	errs := t.groupChanges(p, f.Groups)
 	errs = append(errs, t.tapChanges(p, f.Taps)...)
+	t.peerChanges(p, f.Peers)
 	// Delete taps before groups, because their elements refer to the groups' chains.
 	for name, had := range t.mu.taps {
 		if p.keptTaps == len(t.mu.taps) {

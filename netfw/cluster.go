@@ -1,0 +1,166 @@
+package netfw
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/netfw/nft"
+	"github.com/aureole-cloud/aureole/netfw/tunnel"
+)
+
+// UDP ports between hosts. They are not the usual ones, which container engines and VPNs on the same machines may use.
+const (
+	OverlayPort = 14789 // VXLAN
+	TunnelPort  = 14790 // the same, encrypted
+)
+
+// MaxVNI is the largest VXLAN network identifier.
+const MaxVNI = 1<<24 - 1
+
+// publicVNI identifies the overlay that carries packets for the public addresses of other hosts.
+const publicVNI = 0
+
+// Cluster is what a host knows of the others. All addresses are IPv4.
+type Cluster struct {
+	// Self is the address at which the others reach this host. It cannot change while the Host is open.
+	Self netip.Addr
+	// Hosts are the addresses of the others.
+	Hosts []netip.Addr
+	// Public maps the public addresses on other hosts to those hosts.
+	Public map[netip.Addr]netip.Addr
+	// Silent is asked before each answer to ARP for a public address of this host. It reports that the address may have
+	// moved without this host's knowledge. Nil means never.
+	Silent func(public netip.Addr) bool
+}
+
+// cluster is the applied Cluster. Its lock is taken before those of the Host.
+type cluster struct {
+	sync.Mutex
+	silent atomic.Pointer[func(netip.Addr) bool]
+	hosts  []netip.Addr
+	public *link.Overlay  // nil until the host has joined
+	tunnel *tunnel.Tunnel // nil without encryption
+}
+
+// ApplyCluster connects the host with others, and changes only what differs. Call it before Apply for a network with a VNI.
+// From then on the host announces its public addresses.
+func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
+	if !want.Self.Is4() || slices.ContainsFunc(want.Hosts, func(a netip.Addr) bool { return !a.Is4() || a == want.Self }) {
+		return fmt.Errorf("%w: hosts need distinct IPv4 addresses; this one has %s, the others %v", ErrInvalid, want.Self, want.Hosts)
+	}
+	c := &h.cluster
+	c.Lock()
+	defer c.Unlock()
+	if h.done.Err() != nil {
+		return ErrClosed
+	}
+	if u := h.underlay.Load(); u != nil && u.Self != want.Self {
+		return fmt.Errorf("%w: the address of the host changed from %s to %s", ErrInvalid, u.Self, want.Self)
+	}
+	c.silent.Store(&want.Silent)
+	if c.public == nil || !slices.Equal(c.hosts, want.Hosts) {
+		if err := h.admit(ctx, want); err != nil {
+			return err
+		}
+		c.hosts = slices.Clone(want.Hosts)
+	}
+	err := c.public.Route(want.Public)
+	h.allocate.Lock()
+	defer h.allocate.Unlock()
+	return errors.Join(err, h.announce())
+}
+
+// admit lets the given hosts send to this one. The rules are in force before a VXLAN socket is opened.
+func (h *Host) admit(ctx context.Context, want Cluster) error {
+	rules := &nft.Cluster{Self: want.Self, Port: OverlayPort, Hosts: map[netip.Addr]net.HardwareAddr{}}
+	for _, a := range want.Hosts {
+		rules.Hosts[a] = link.HostMAC(a)
+	}
+	if h.cfg.TunnelSecret != nil {
+		rules.Tunnel = tunnelName(h.cfg.Prefix)
+	}
+	h.mu.Lock()
+	h.mu.cluster, h.mu.prepared = rules, false
+	h.mu.Unlock()
+	if err := h.prepare(); err != nil {
+		return err
+	}
+	if h.cluster.public == nil {
+		if err := h.join(ctx, want.Self); err != nil {
+			return err
+		}
+	}
+	if h.cluster.tunnel == nil {
+		return nil
+	}
+	return h.cluster.tunnel.SetPeers(want.Hosts)
+}
+
+// join opens what the overlays of all networks share.
+func (h *Host) join(ctx context.Context, self netip.Addr) error {
+	card, err := link.InterfaceWith(self)
+	if err != nil {
+		return err
+	}
+	c, mark := &h.cluster, alias(h.cfg.Prefix, "hosts")
+	u := link.Underlay{Self: self, Port: OverlayPort, MTU: min(card.MTU, maxMTU) - link.VXLANOverhead}
+	if h.cfg.TunnelSecret != nil {
+		u.MTU -= tunnel.Overhead
+		cfg := tunnel.Config{Name: tunnelName(h.cfg.Prefix), MTU: u.MTU + link.VXLANOverhead, Self: self, Port: TunnelPort, Secret: h.cfg.TunnelSecret, Log: h.log}
+		c.tunnel, err = tunnel.Open(cfg, func() error { return link.EnsureTunnel(cfg.Name, mark, OverlayPort) })
+		if err != nil {
+			return err
+		}
+	}
+	if c.public, err = link.EnsureOverlay(nil, publicOverlayName(h.cfg.Prefix), mark, publicVNI, u); err != nil {
+		c.closeTunnel()
+		return err
+	}
+	h.underlay.Store(&u)
+	h.allocate.Lock()
+	defer h.allocate.Unlock()
+	h.announcer = link.NewAnnouncer(ctx, card.Index, func(a netip.Addr) bool {
+		silent := *c.silent.Load()
+		return silent != nil && silent(a)
+	})
+	return nil
+}
+
+// announce makes a host of a cluster answer for the public addresses of its networks. The caller holds h.allocate.
+func (h *Host) announce() error {
+	if h.announcer == nil {
+		return nil
+	}
+	public := make(map[netip.Addr]bool, len(h.routed))
+	for a := range h.routed {
+		if h.promised[a] == "" { // not the address of an uplink, which other hosts use too
+			public[a] = true
+		}
+	}
+	return h.announcer.Hold(public)
+}
+
+func (c *cluster) closeTunnel() {
+	if c.tunnel != nil {
+		c.tunnel.Close()
+		c.tunnel = nil
+	}
+}
+
+// closeCluster stops encrypting and announcing.
+func (h *Host) closeCluster() error {
+	h.cluster.Lock()
+	defer h.cluster.Unlock()
+	h.cluster.closeTunnel()
+	if h.announcer == nil {
+		return nil
+	}
+	return h.announcer.Close()
+}

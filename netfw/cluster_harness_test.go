@@ -1,0 +1,342 @@
+package netfw_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"net/rpc"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/netfw/link"
+)
+
+const roleMember = "member" // serves Member at descriptor 3
+
+// Member is a Host in a process of its own, which has the namespace of a simulated machine.
+type Member struct{ host *netfw.Host }
+
+// Call holds the arguments of all methods of Member.
+type Call struct {
+	Prefix             string
+	Secret             []byte
+	Masquerade         bool
+	Cluster            netfw.Cluster
+	Networks           []netfw.Network
+	Network, Interface string
+	Connections        []netfw.Connection
+}
+
+func playMember() error {
+	s, m := rpc.NewServer(), &Member{}
+	if err := s.Register(m); err != nil {
+		return err
+	}
+	s.ServeConn(os.NewFile(3, "calls"))
+	return m.host.Close()
+}
+
+func (m *Member) Open(c Call, _ *Call) (err error) {
+	m.host, err = netfw.Open(context.Background(), netfw.Config{Prefix: c.Prefix, TunnelSecret: c.Secret, Masquerade: c.Masquerade,
+		Services: []netfw.Service{{Protocol: netfw.TCP, Addr: c.Cluster.Self, Port: 9000}}})
+	return err
+}
+
+func (m *Member) Apply(c Call, _ *Call) (err error) {
+	if c.Cluster.Self.IsValid() {
+		err = m.host.ApplyCluster(context.Background(), c.Cluster)
+	}
+	for _, n := range c.Networks {
+		err = errors.Join(err, m.host.Apply(context.Background(), n))
+	}
+	_, swept := m.host.Sweep(context.Background())
+	return errors.Join(err, swept)
+}
+
+func (m *Member) PrepareTap(c Call, _ *Call) error {
+	_, err := m.host.PrepareTap(context.Background(), c.Network, c.Interface)
+	return err
+}
+
+func (m *Member) Plug(c Call, _ *Call) error {
+	return m.host.Plug(context.Background(), c.Network, c.Interface)
+}
+
+func (m *Member) Connections(c Call, out *Call) (err error) {
+	out.Connections, err = m.host.Connections(context.Background(), c.Network, c.Interface)
+	return err
+}
+
+func (m *Member) Track(c Call, _ *Call) error {
+	return m.host.Track(context.Background(), c.Network, c.Interface, c.Connections)
+}
+
+// A region is three hosts on a bridge. The namespace of the bridge is also a machine outside, for which the public
+// addresses are on the link.
+type region struct {
+	t      testing.TB
+	lan    *link.Namespace
+	hosts  []*member
+	groups []netfw.Group
+	guests []*resident
+}
+
+// The hosts' addresses are also those of the networks' router and resolver, which must not matter.
+const lanAddr = "10.0.0.254"
+
+// farAddr is another address of the machine outside, which guests can reach.
+const farAddr = "198.51.100.9"
+
+type member struct {
+	t        testing.TB
+	settings Call
+	addr     netip.Addr
+	ns       *link.Namespace
+	process  *exec.Cmd
+	client   *rpc.Client
+}
+
+func namespace(t testing.TB, name string) *link.Namespace {
+	ns, err := link.EnsureNamespace(name)
+	must(t, err)
+	t.Cleanup(func() {
+		ns.Close()
+		must(t, link.RemoveNamespace(name))
+	})
+	return ns
+}
+
+func shell(t testing.TB, ns *link.Namespace, format string, args ...any) string {
+	t.Helper()
+	script := fmt.Sprintf(format, args...)
+	out, err := exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "sh", "-ec", script).CombinedOutput()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", script, err, out)
+	}
+	return string(out)
+}
+
+func eventually(t testing.TB, what string, ok func() bool) {
+	t.Helper()
+	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatalf("never: %s", what)
+		}
+	}
+}
+
+func newRegion(t testing.TB, settings Call) *region {
+	r := &region{t: t, lan: namespace(t, "lan"), groups: []netfw.Group{openGroup("sg-1")}}
+	shell(t, r.lan, `ip link add br0 address 02:00:00:00:ff:ff up type bridge; ip addr add %s/24 dev br0; ip addr add %s/32 dev br0
+		ip route add 203.0.113.0/24 dev br0 src %[2]s`, lanAddr, farAddr)
+	for k := range byte(3) {
+		m := &member{t: t, settings: settings, addr: netip.AddrFrom4([4]byte{10, 0, 0, 1 + k})}
+		m.settings.Prefix, m.settings.Cluster.Self = fmt.Sprintf("h%d", k), m.addr
+		m.ns = r.machine(m.settings.Prefix, m.addr)
+		m.start()
+		t.Cleanup(m.leave)
+		r.hosts = append(r.hosts, m)
+	}
+	r.apply()
+	return r
+}
+
+// machine puts a namespace on the bridge.
+func (r *region) machine(name string, addr netip.Addr) *link.Namespace {
+	ns := namespace(r.t, name)
+	shell(r.t, r.lan, "ip link add name %s up master br0 type veth peer name eth0 netns %[1]s", name)
+	shell(r.t, ns, "ip link set lo up; ip link set eth0 up; ip addr add %s/24 dev eth0; ip route add default via %s", addr, lanAddr)
+	return ns
+}
+
+func (m *member) start() {
+	exe, err := os.Executable()
+	must(m.t, err)
+	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	must(m.t, err)
+	theirs := os.NewFile(uintptr(ends[1]), "calls")
+	m.process = exec.Command("nsenter", "--net="+link.Dir+"/"+m.ns.Name, exe)
+	m.process.Env = append(os.Environ(), roleVar+"="+roleMember, "GORACE=halt_on_error=1 atexit_sleep_ms=0")
+	m.process.Stderr, m.process.ExtraFiles = os.Stderr, []*os.File{theirs}
+	must(m.t, errors.Join(m.process.Start(), theirs.Close()))
+	m.client = rpc.NewClient(os.NewFile(uintptr(ends[0]), "calls"))
+	m.call("Open", m.settings)
+}
+
+func (m *member) kill() {
+	must(m.t, m.process.Process.Kill())
+	_, _ = m.process.Wait(), m.client.Close()
+	m.client = nil
+}
+
+// leave makes the member a single host without networks, and looks for what is left.
+func (m *member) leave() {
+	stop := func() { must(m.t, errors.Join(m.client.Close(), m.process.Wait())) }
+	if m.client != nil {
+		stop()
+	}
+	m.start()
+	defer stop()
+	m.call("Apply", Call{})
+	left := shell(m.t, m.ns, "ip -o link; nft list tables; ip route show proto 174; ip rule; ls %s | grep -e - || true", link.Dir)
+	for _, kind := range []string{"t", "u", "w", "-", "\n"} {
+		if strings.Contains(left, m.settings.Prefix+kind) || strings.Contains(left, "dport") {
+			m.t.Errorf("%s has left:\n%s", m.settings.Prefix, left)
+		}
+	}
+}
+
+func (m *member) call(method string, c Call) (out Call) {
+	m.t.Helper()
+	must(m.t, m.client.Call("Member."+method, c, &out))
+	return out
+}
+
+// inside runs a script in the member's namespace of a network.
+func (m *member) inside(network, script string) string {
+	m.t.Helper()
+	return shell(m.t, &link.Namespace{Name: netfw.NamespaceName(m.settings.Prefix, network)}, "%s", script)
+}
+
+// apply tells each living host the state of the region: two networks with the same addresses.
+func (r *region) apply() {
+	r.t.Helper()
+	for _, m := range r.hosts {
+		c := Call{Cluster: netfw.Cluster{Self: m.addr, Public: map[netip.Addr]netip.Addr{}}, Networks: []netfw.Network{r.network(m, 1), r.network(m, 2)}}
+		for _, other := range r.hosts {
+			if other != m {
+				c.Cluster.Hosts = append(c.Cluster.Hosts, other.addr)
+			}
+		}
+		for _, g := range r.guests {
+			if public := g.iface.Addresses[0].Public; public.IsValid() && g.host != m {
+				c.Cluster.Public[public] = g.host.addr
+			}
+		}
+		if m.client != nil {
+			m.call("Apply", c)
+		}
+	}
+}
+
+func (r *region) network(m *member, vni int) netfw.Network {
+	block := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24"), netip.MustParsePrefix("10.1.0.0/24")}
+	n := netfw.Network{ID: fmt.Sprintf("vpc-%d", vni), VNI: vni, CIDRs: block[:1], Groups: slices.Clone(r.groups)}
+	for _, g := range r.guests {
+		if g.netID != n.ID {
+			continue
+		}
+		i := g.iface
+		if block[1].Contains(i.Addresses[0].IP) { // for guests that talk to the hosts
+			n.CIDRs = block[1:]
+		}
+		if i.Away = g.host != m; !i.Away || g.also == m {
+			n.Interfaces = append(n.Interfaces, i)
+		}
+		if !i.Away {
+			continue
+		}
+		n.Remote = append(n.Remote, netfw.Remote{Host: g.host.addr, ID: i.ID, Addresses: i.Addresses, AnySource: i.AnySource})
+		for k := range n.Groups {
+			if slices.Contains(i.Groups, n.Groups[k].ID) {
+				n.Groups[k].Remote = append(n.Groups[k].Remote, i.Addresses[0].IP)
+			}
+		}
+	}
+	n.Subnets = []netfw.Subnet{{ID: "subnet-1", CIDR: n.CIDRs[0]}}
+	return n
+}
+
+// A resident is a guest of a region.
+type resident struct {
+	guest
+	host *member
+	also *member                 // the other host, while it moves
+	out  atomic.Pointer[os.File] // the tap that gets its frames
+}
+
+// place adds an interface with a tap that nobody reads. public may be empty.
+func (r *region) place(host int, network, ip, public, group string) *resident {
+	num := guestNumber.Add(1)
+	a := netfw.Address{IP: netip.MustParseAddr(ip)}
+	a.Public, _ = netip.ParseAddr(public)
+	g := &resident{host: r.hosts[host], guest: guest{t: r.t, netID: network, iface: netfw.Interface{ID: fmt.Sprintf("eni-%017x", num),
+		MAC: net.HardwareAddr{2, 0, 0, 0, byte(num >> 8), byte(num)}, Subnet: "subnet-1", Addresses: []netfw.Address{a}, Groups: []string{group}}}}
+	r.guests = append(r.guests, g)
+	r.apply()
+	g.tap = g.plug(g.host)
+	return g
+}
+
+func (g *resident) plug(m *member) (tap *os.File) {
+	c := Call{Network: g.netID, Interface: g.iface.ID}
+	m.call("PrepareTap", c)
+	must(g.t, m.ns.Do(func() error { tap = openTap(g.t, netfw.TapName(m.settings.Prefix, g.iface.ID)); return nil }))
+	g.t.Cleanup(func() { _ = tap.Close() })
+	m.call("Plug", c)
+	return tap
+}
+
+// guest adds a running machine that answers at ports 80 and 81.
+func (r *region) guest(host int, network, ip, public, group string) *resident {
+	g := r.place(host, network, ip, public, group)
+	var err error
+	g.ns, err = link.EnsureNamespace("guest-" + g.iface.ID)
+	must(r.t, err)
+	must(r.t, g.ns.Do(func() error { g.card = openTap(r.t, "eth0"); return nil }))
+	r.t.Cleanup(g.stop)
+	shell(r.t, g.ns, "ip link set lo up; ip link set eth0 address %s up", g.iface.MAC)
+	g.connect(g.tap)
+	g.pumps.Go(func() {
+		buf := make([]byte, 70000)
+		for n, err := g.card.Read(buf); err == nil; n, err = g.card.Read(buf) {
+			_, _ = g.out.Load().Write(buf[:n])
+		}
+	})
+	g.static().listen(80)
+	g.listen(81)
+	return g
+}
+
+func (g *resident) connect(tap *os.File) {
+	g.tap = tap
+	g.out.Store(tap)
+	g.pumps.Go(func() { g.pump(tap, g.card) })
+}
+
+// move takes a running guest to another host in the steps of a live migration. It calls meanwhile when both have a tap.
+func (r *region) move(g *resident, host int, meanwhile func()) {
+	g.also = r.hosts[host]
+	r.apply()
+	tap := g.plug(g.also)
+	meanwhile()
+	must(r.t, g.tap.Close()) // paused
+	c := Call{Network: g.netID, Interface: g.iface.ID}
+	c.Connections = g.host.call("Connections", c).Connections
+	g.also.call("Track", c)
+	g.host, g.also = g.also, g.host
+	r.apply()
+	g.connect(tap)
+	g.also = nil
+	r.apply()
+}
+
+// seenAs waits until addr answers a namespace, and checks which source it saw.
+func seenAs(t testing.TB, from *link.Namespace, addr, want string) {
+	t.Helper()
+	var as string
+	eventually(t, from.Name+" reaches "+addr, func() (ok bool) { as, ok = reachesFrom(from, addr); return ok })
+	if as != want {
+		t.Errorf("%s sees %s as %s, not %s", addr, from.Name, as, want)
+	}
+}

@@ -1,0 +1,295 @@
+package netfw_test
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/netfw/link"
+)
+
+// connection returns both ends of a TCP connection, which is dialled at a host address of the namespace to.
+func connection(t testing.TB, from, to *link.Namespace, host string, port int) (ends [2]net.Conn) {
+	t.Helper()
+	var l net.Listener
+	must(t, to.Do(func() (err error) { l, err = net.Listen("tcp4", fmt.Sprintf(":%d", port)); return err }))
+	defer func() { _ = l.Close() }()
+	must(t, from.Do(func() (err error) {
+		if ends[0], err = net.DialTimeout("tcp", net.JoinHostPort(host, fmt.Sprint(port)), 30*time.Second); err == nil {
+			ends[1], err = l.Accept()
+		}
+		return err
+	}))
+	t.Cleanup(func() { _, _ = ends[0].Close(), ends[1].Close() })
+	for _, c := range ends { // a probe would make a host track again what it has forgotten
+		must(t, c.(*net.TCPConn).SetKeepAlive(false))
+	}
+	return ends
+}
+
+// carry sends data from one end of a connection, and reads it at the other.
+func carry(from, to net.Conn, data []byte, within time.Duration) error {
+	_, _ = from.SetDeadline(time.Now().Add(within)), to.SetDeadline(time.Now().Add(within))
+	var both errgroup.Group
+	both.Go(func() error { _, err := from.Write(data); return err })
+	both.Go(func() error { _, err := io.CopyN(io.Discard, to, int64(len(data))); return err })
+	return both.Wait()
+}
+
+func TestGroupsAcrossHosts(t *testing.T) {
+	r := newRegion(t, Call{Masquerade: true})
+	r.groups = append(r.groups, openGroup("sg-2"),
+		netfw.Group{ID: "sg-web", Ingress: []netfw.Rule{fromGroup(netfw.TCP, 80, 80, "sg-1"), fromGroup(netfw.TCP, 90, 90, "sg-1")}})
+	web := r.guest(0, "vpc-1", "10.0.0.10", "", "sg-web")
+	friend := r.guest(1, "vpc-1", "10.0.0.11", "", "sg-1")
+	stranger := r.guest(2, "vpc-1", "10.0.0.12", "", "sg-2")
+	seenAs(t, friend.ns, "10.0.0.10:80", "10.0.0.11")
+	seenAs(t, stranger.ns, "10.0.0.11:80", "10.0.0.12")
+	friend.mustNotReach("10.0.0.10:81")
+	stranger.mustNotReach("10.0.0.10:80")
+	web.mustNotReach("10.0.0.11:80") // it has no egress rule
+
+	// The same addresses in another network.
+	twin := r.guest(1, "vpc-2", "10.0.0.11", "", "sg-1")
+	r.guest(0, "vpc-2", "10.0.0.10", "", "sg-1")
+	seenAs(t, twin.ns, "10.0.0.10:81", "10.0.0.11")
+	twin.mustNotReach("10.0.0.12:80")
+	friend.mustNotReach("10.0.0.10:81")
+
+	// These guests send 1,500 bytes, like those that began on a single host.
+	ends := connection(t, friend.ns, web.ns, "10.0.0.10", 90)
+	must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
+	must(t, carry(ends[1], ends[0], make([]byte, 1<<20), 30*time.Second))
+	if told := stranger.dhcp(); !strings.Contains(told, "mtu=1450") {
+		t.Errorf("DHCP: %s", told)
+	}
+	if told := in(t, friend.ns, "busybox", "nslookup", "-type=a", "ip-10-0-0-12.internal", "10.0.0.2"); !strings.Contains(told, "10.0.0.12") {
+		t.Errorf("DNS: %s", told)
+	}
+
+	// Packets pass without the server, and the next one keeps the connections and catches up.
+	r.hosts[0].kill()
+	seenAs(t, friend.ns, "10.0.0.10:80", "10.0.0.11")
+	r.guests = []*resident{web, friend}
+	r.hosts[0].start()
+	r.apply()
+	must(t, carry(ends[1], ends[0], []byte("still"), 30*time.Second))
+	if left := r.hosts[0].inside("vpc-1", "ip route; ip neigh; bridge fdb; nft list ruleset"); strings.Contains(left, "10.0.0.12") || strings.Contains(left, "10.0.0.3") {
+		t.Errorf("a guest that is gone has left:\n%s", left)
+	}
+
+	// Another interface with the same address inherits no connection.
+	r.guests = r.guests[:1]
+	r.place(1, "vpc-1", "10.0.0.11", "", "sg-2")
+	if flows := web.host.call("Connections", Call{Network: "vpc-1", Interface: web.iface.ID}).Connections; len(flows) > 0 {
+		t.Errorf("connections are left: %v", flows)
+	}
+}
+
+// inject sends a VXLAN packet of vpc-1 for a guest's UDP port 7, which claims to be from a host and a source address.
+func inject(t *testing.T, from *link.Namespace, claimed *member, source string, to *resident, text string) {
+	t.Helper()
+	frame := udp(link.HostMAC(claimed.addr), link.HostMAC(to.host.addr), source, to.ip(), 7, 7, text)
+	must(t, from.Do(func() error {
+		c, err := net.Dial("udp", netip.AddrPortFrom(to.host.addr, netfw.OverlayPort).String())
+		if err != nil {
+			return err
+		}
+		defer func() { _ = c.Close() }()
+		_, err = c.Write(append([]byte{8, 0, 0, 0, 0, 0, 1, 0}, frame...))
+		return err
+	}))
+}
+
+// inbox returns a function that reads the next datagram for a guest's UDP port 7, or nothing.
+func (g *resident) inbox() func(within time.Duration) string {
+	var c net.PacketConn
+	must(g.t, g.ns.Do(func() (err error) { c, err = net.ListenPacket("udp4", ":7"); return err }))
+	g.t.Cleanup(func() { _ = c.Close() })
+	return func(within time.Duration) string {
+		buf := make([]byte, 100)
+		_ = c.SetDeadline(time.Now().Add(within))
+		n, _, _ := c.ReadFrom(buf)
+		return string(buf[:n])
+	}
+}
+
+func TestForgedSourcesFromOtherHosts(t *testing.T) {
+	r := newRegion(t, Call{Masquerade: true})
+	victim := r.guest(0, "vpc-1", "10.0.0.10", "", "sg-1")
+	owner := r.place(1, "vpc-1", "10.0.0.11", "", "sg-1")
+	third := r.place(2, "vpc-1", "10.0.0.12", "", "sg-1")
+	tenant := r.guest(1, "vpc-2", "10.1.0.10", "203.0.113.9", "sg-1")
+	next := victim.inbox()
+	expect := func(want string) {
+		t.Helper()
+		if got := next(30 * time.Second); got != want {
+			t.Fatalf("arrived: %q, want %q", got, want)
+		}
+	}
+	inject(t, owner.host.ns, owner.host, owner.ip(), victim, "true")
+	expect("true")
+
+	// A guest reaches of other hosts what it reaches of its own.
+	listenIn(t, victim.host.ns, 9000)
+	listenIn(t, victim.host.ns, 22)
+	seenAs(t, tenant.ns, "10.0.0.1:9000", "10.0.0.2")
+	tenant.mustNotReach("10.0.0.1:22")
+
+	inject(t, third.host.ns, third.host, owner.ip(), victim, "a host with an address of another")
+	inject(t, third.host.ns, owner.host, owner.ip(), victim, "a host with the MAC of another")
+	inject(t, owner.host.ns, owner.host, "10.0.0.99", victim, "an address of nobody")
+	inject(t, r.lan, owner.host, owner.ip(), victim, "a machine that is no host")
+	inject(t, tenant.ns, owner.host, owner.ip(), victim, "a guest that is masqueraded as the right host")
+	third.send(udp(third.iface.MAC, routerMAC(), owner.ip(), victim.ip(), 7, 7, "a guest with an address of another"))
+	eventually(t, "forged packets are counted", func() bool {
+		return strings.Contains(victim.host.inside("vpc-1", "nft list set inet aureole spoofed"), `"overlay" counter packets 2 `) &&
+			strings.Contains(shell(t, victim.host.ns, "nft list ruleset"), "counter packets 2 ")
+	})
+	if got := next(brief); got != "" {
+		t.Errorf("arrived: %s", got)
+	}
+
+	third.iface.AnySource = true
+	r.apply()
+	third.send(udp(third.iface.MAC, routerMAC(), "192.0.2.1", victim.ip(), 7, 7, "without the source check"))
+	expect("without the source check")
+}
+
+func TestPublicAddressesFollow(t *testing.T) {
+	r := newRegion(t, Call{Masquerade: true})
+	const public = "203.0.113.5"
+	var holders []*resident
+	for k := range r.hosts {
+		holders = append(holders, r.guest(k, "vpc-1", fmt.Sprintf("10.1.0.1%d", k), "", "sg-1"))
+		holders[k].listen(100 + k)
+	}
+	caller := r.guest(2, "vpc-2", "10.1.0.10", "203.0.113.9", "sg-1")
+	// The machine outside never asks again, so only an announcement helps it.
+	shell(t, r.lan, "echo 3600000 > /proc/sys/net/ipv4/neigh/br0/base_reachable_time_ms; echo 3600 > /proc/sys/net/ipv4/neigh/br0/delay_first_probe_time")
+	for k, g := range holders {
+		if k == 2 {
+			r.hosts[1].kill() // while it has the address
+		}
+		g.iface.Addresses[0].Public = netip.MustParseAddr(public)
+		began := time.Now()
+		r.apply()
+		at := fmt.Sprintf("%s:%d", public, 100+k)
+		seenAs(t, r.lan, at, farAddr)
+		t.Logf("reached on host %d after %v", k, time.Since(began))
+		seenAs(t, caller.ns, at, "203.0.113.9")
+		seenAs(t, r.hosts[0].ns, at, "10.0.0.1")
+		g.iface.Addresses[0].Public = netip.Addr{}
+	}
+	shell(t, r.lan, "ip neigh flush dev br0")
+	seenAs(t, r.lan, public+":102", farAddr)
+	shell(t, r.lan, "ip route replace 203.0.113.0/24 via 10.0.0.1 src %s", farAddr)
+	seenAs(t, r.lan, public+":102", farAddr)
+}
+
+// After each move the side that accepted a connection sends first. No group would let it begin one.
+func TestConnectionsOutliveMoves(t *testing.T) {
+	for _, masquerade := range []bool{true, false} {
+		t.Run(fmt.Sprint("masquerade=", masquerade), func(t *testing.T) {
+			r := newRegion(t, Call{Masquerade: masquerade})
+			only := []netfw.Rule{cidr(netfw.TCP, 90, 90, "0.0.0.0/0")}
+			r.groups = []netfw.Group{{ID: "sg-1", Ingress: only, Egress: only}}
+			g := r.guest(0, "vpc-1", "10.1.0.9", "203.0.113.5", "sg-1")
+			all := map[string][2]net.Conn{"from outside": connection(t, r.lan, g.ns, "203.0.113.5", 90)}
+			if !masquerade {
+				all["to outside"] = connection(t, g.ns, r.lan, farAddr, 90)
+			}
+			for k := range r.hosts {
+				public := fmt.Sprintf("203.0.113.1%d", k)
+				peer := r.guest(k, "vpc-1", fmt.Sprintf("10.1.0.1%d", k), public, "sg-1")
+				all["from "+peer.ip()] = connection(t, peer.ns, g.ns, g.ip(), 90)
+				all["to "+peer.ip()] = connection(t, g.ns, peer.ns, peer.ip(), 90)
+				all["from "+public] = connection(t, peer.ns, g.ns, "203.0.113.5", 90)
+				all["to "+public] = connection(t, g.ns, peer.ns, public, 90)
+				all["from host "+peer.host.addr.String()] = connection(t, peer.host.ns, g.ns, "203.0.113.5", 90)
+			}
+			talk := func() {
+				for name, ends := range all {
+					for _, from := range []int{1, 0} {
+						if err := carry(ends[from], ends[1-from], make([]byte, 200_000), 30*time.Second); err != nil {
+							t.Fatalf("on %s, %s: %v", g.host.addr, name, err)
+						}
+					}
+				}
+			}
+			for _, host := range []int{1, 0, 2} {
+				r.move(g, host, talk)
+				talk()
+			}
+		})
+	}
+}
+
+// overhears reports whether a text that a guest sends can be read on the hosts' network.
+func (r *region) overhears(from, to *resident) bool {
+	var fd int
+	must(r.t, r.lan.Do(func() (err error) {
+		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.ETH_P_ALL<<8)
+		return err
+	}))
+	defer func() { _ = unix.Close(fd) }()
+	must(r.t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20))
+	from.send(udp(from.iface.MAC, routerMAC(), from.ip(), to.ip(), 8, 8, "top secret"))
+	if from.host.client != nil {
+		seenAs(r.t, from.ns, to.ip()+":80", from.ip())
+	} else {
+		from.mustNotReach(to.ip() + ":80")
+	}
+	buf := make([]byte, 2000)
+	for n, err := unix.Read(fd, buf); err == nil; n, err = unix.Read(fd, buf) {
+		if bytes.Contains(buf[:n], []byte("top secret")) {
+			return true
+		}
+	}
+	return false
+}
+
+func TestEncryptionBetweenHosts(t *testing.T) {
+	r := newRegion(t, Call{})
+	a, b := r.guest(0, "vpc-1", "10.0.0.10", "", "sg-1"), r.guest(1, "vpc-1", "10.0.0.11", "", "sg-1")
+	restart := func(m *member, secret string) {
+		m.kill()
+		m.settings.Secret = []byte(secret)
+		m.start()
+		r.apply()
+	}
+	eventually(t, "packets can be read without encryption", func() bool { return r.overhears(a, b) })
+	restart(a.host, "one")
+	next := a.inbox()
+	inject(t, b.host.ns, b.host, b.ip(), a, "in the clear")
+	if got := next(brief); got != "" {
+		t.Errorf("arrived: %s", got)
+	}
+	restart(b.host, "another")
+	b.mustNotReach("10.0.0.10:80")
+	restart(b.host, "one")
+	if r.overhears(a, b) {
+		t.Error("packets can be read")
+	}
+	ends := connection(t, a.ns, b.ns, b.ip(), 90)
+	must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
+	a.host.kill()
+	if r.overhears(a, b) {
+		t.Error("packets can be read while the server is dead")
+	}
+	a.host.start()
+	r.apply()
+	must(t, carry(ends[1], ends[0], make([]byte, 1<<20), time.Minute))
+	if told := a.dhcp(); !strings.Contains(told, "mtu=1390") {
+		t.Errorf("DHCP: %s", told)
+	}
+}

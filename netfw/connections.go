@@ -1,0 +1,65 @@
+package netfw
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+)
+
+// Connection is a tracked TCP or UDP connection. It can be encoded as JSON.
+type Connection = link.Connection
+
+// Connections returns the tracked connections of an applied interface, for Track on the host that its guest moves to.
+func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Connection, error) {
+	n, i, err := h.find(networkID, iface)
+	if err != nil {
+		return nil, err
+	}
+	defer n.mu.Unlock()
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	all, err := n.ns.Connections()
+	return slices.DeleteFunc(all, func(c Connection) bool { return !i.owns(c) }), err
+}
+
+// Track continues the connections that an applied interface had on another host: their packets pass as answers, whichever
+// side sends first. It leaves out those of addresses that the interface does not have.
+func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connection) error {
+	n, i, err := h.find(networkID, iface)
+	if err != nil {
+		return err
+	}
+	defer n.mu.Unlock()
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	var inside, outside []Connection
+	for _, c := range all {
+		if !c.Src.Addr().Is4() || !c.Dst.Addr().Is4() || !c.ReplySrc.Addr().Is4() || !c.ReplyDst.Addr().Is4() {
+			return fmt.Errorf("%w: connection from %s to %s", ErrInvalid, c.Src, c.Dst)
+		}
+		if !i.owns(c) {
+			continue
+		}
+		inside = append(inside, c)
+		if c.Dst != c.ReplySrc {
+			// It came to a public address. The host must know it too, or it masquerades the guest's next packet.
+			c.ReplySrc, c.ReplyDst = c.Dst, c.Src
+			outside = append(outside, c)
+		}
+	}
+	return errors.Join(link.Track(n.ns, inside), link.Track(nil, outside))
+}
+
+// owns reports whether the interface is an end of a connection, and still has the public address that it uses.
+func (i *Interface) owns(c Connection) bool {
+	return slices.ContainsFunc(i.Addresses, func(a Address) bool {
+		leavesAs, calledAs := c.ReplyDst.Addr(), c.Dst.Addr()
+		return c.Src.Addr() == a.IP && (leavesAs == a.IP || leavesAs == a.Public) ||
+			c.ReplySrc.Addr() == a.IP && (calledAs == a.IP || calledAs == a.Public)
+	})
+}

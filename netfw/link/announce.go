@@ -1,0 +1,147 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"net/netip"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/mdlayher/arp"
+	"github.com/vishvananda/netlink"
+)
+
+// A new address is announced several times: a message may be lost, and the former host may still answer for a moment.
+const (
+	announcements    = 5
+	announceInterval = 250 * time.Millisecond
+)
+
+// Announcer draws the packets for some addresses to this host, by ARP (RFC 826, RFC 5227). The process answers, not the
+// kernel, so that a host whose server is dead does not claim addresses that have moved. It is safe for concurrent use.
+type Announcer struct {
+	fallback int // index of the link for addresses that are in no subnet of the host
+	silent   func(netip.Addr) bool
+	done     context.Context
+	stop     context.CancelFunc
+	work     sync.WaitGroup
+
+	mu      sync.Mutex
+	clients map[int]*arp.Client        // by link index
+	held    map[netip.Addr]*arp.Client // nil for an address on a link without ARP
+}
+
+// NewAnnouncer returns an Announcer without addresses. It announces each on the link whose subnet contains it, or else on
+// the link with the index fallback. It does not answer for an address while silent says so. The caller closes it.
+func NewAnnouncer(ctx context.Context, fallback int, silent func(netip.Addr) bool) *Announcer {
+	a := &Announcer{fallback: fallback, silent: silent, clients: map[int]*arp.Client{}, held: map[netip.Addr]*arp.Client{}}
+	a.done, a.stop = context.WithCancel(context.WithoutCancel(ctx))
+	return a
+}
+
+// Hold answers for the given addresses and no others, and announces those that are new.
+func (a *Announcer) Hold(want map[netip.Addr]bool) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.held, func(addr netip.Addr, _ *arp.Client) bool { return !want[addr] })
+	var fresh []netip.Addr
+	for addr := range want {
+		if _, ok := a.held[addr]; !ok {
+			fresh = append(fresh, addr)
+		}
+	}
+	if len(fresh) == 0 || a.done.Err() != nil {
+		return nil
+	}
+	subnets, err := netlink.AddrList(nil, netlink.FAMILY_V4)
+	if err != nil {
+		return fmt.Errorf("addresses of the host: %w", err)
+	}
+	a.work.Go(func() { a.announce(fresh) }) // begins when the lock is free
+	for _, addr := range fresh {
+		index := a.fallback
+		if k := slices.IndexFunc(subnets, func(s netlink.Addr) bool { return s.Contains(ip(addr)) }); k >= 0 {
+			index = subnets[k].LinkIndex
+		}
+		c, err := a.client(index)
+		if err != nil {
+			return fmt.Errorf("announce %s: %w", addr, err)
+		}
+		a.held[addr] = c
+	}
+	return nil
+}
+
+// client returns the socket on a link, or nil if the link is no Ethernet. The caller holds the lock.
+func (a *Announcer) client(index int) (*arp.Client, error) {
+	if c, ok := a.clients[index]; ok {
+		return c, nil
+	}
+	l, err := net.InterfaceByIndex(index)
+	if err != nil || len(l.HardwareAddr) != 6 {
+		return nil, err
+	}
+	if err := set([]Sysctl{{"ipv4/conf/" + l.Name + "/forwarding", "1"}}); err != nil {
+		return nil, err
+	}
+	c, err := arp.Dial(l)
+	if err != nil {
+		return nil, fmt.Errorf("ARP socket on %s, which needs CAP_NET_RAW: %w", l.Name, err)
+	}
+	a.clients[index] = c
+	a.work.Go(func() { a.answer(c) })
+	return c, nil
+}
+
+func (a *Announcer) clientOf(addr netip.Addr) *arp.Client {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return a.held[addr]
+}
+
+func (a *Announcer) answer(c *arp.Client) {
+	for a.done.Err() == nil {
+		// An error is a malformed message or a link that went down. The next read waits again.
+		p, _, err := c.Read()
+		if err == nil && p.Operation == arp.OperationRequest && p.SenderIP != p.TargetIP && a.clientOf(p.TargetIP) == c && !a.silent(p.TargetIP) {
+			_ = c.Reply(p, c.HardwareAddr(), p.TargetIP) // the sender asks again
+		}
+	}
+}
+
+func (a *Announcer) announce(addrs []netip.Addr) {
+	all := net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
+	for range announcements {
+		for _, addr := range addrs {
+			c := a.clientOf(addr)
+			if c == nil {
+				continue
+			}
+			if p, err := arp.NewPacket(arp.OperationRequest, c.HardwareAddr(), addr, make(net.HardwareAddr, 6), addr); err == nil {
+				_ = c.WriteTo(p, all) // as if it were lost
+			}
+		}
+		select {
+		case <-a.done.Done():
+			return
+		case <-time.After(announceInterval):
+		}
+	}
+}
+
+// Close stops answering.
+func (a *Announcer) Close() error {
+	a.stop()
+	var err error
+	a.mu.Lock()
+	for _, c := range a.clients {
+		err = errors.Join(err, c.Close())
+	}
+	a.mu.Unlock()
+	a.work.Wait()
+	return err
+}

@@ -1,0 +1,139 @@
+package link
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/mdlayher/netlink"
+	rtnetlink "github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/sys/unix"
+)
+
+// More constants of the kernel's conntrack interface.
+const (
+	ctNew        = 0
+	ctaNATSrc    = 6
+	ctaNATDst    = 13
+	ctaNATMinIP  = 1
+	ctaNATProto  = 3
+	ctaNATPort   = 1    // CTA_PROTONAT_PORT_MIN
+	ctAnswered   = 0x0e // IPS_SEEN_REPLY, IPS_ASSURED, IPS_CONFIRMED
+	tcpBeLiberal = 0x08 // sequence numbers are not checked; the kernel does not tell those that it has seen
+)
+
+// Connection is a tracked TCP or UDP connection, with what another host needs to continue it.
+type Connection struct {
+	Protocol                     uint8
+	Src, Dst, ReplySrc, ReplyDst netip.AddrPort // as in Flow
+	State                        uint8          // of TCP, as the kernel numbers it
+	Timeout                      uint32         // seconds until it ends if it stays idle
+}
+
+// Connections returns the tracked connections of TCP and UDP over IPv4, except those that are closed.
+func (n *Namespace) Connections() ([]Connection, error) {
+	flows, err := n.Handle.ConntrackTableList(rtnetlink.ConntrackTable, unix.AF_INET)
+	if err != nil {
+		return nil, fmt.Errorf("list connections: %w", err)
+	}
+	ends := func(t rtnetlink.IPTuple) (src, dst netip.AddrPort) {
+		return netip.AddrPortFrom(fromIP(t.SrcIP), t.SrcPort), netip.AddrPortFrom(fromIP(t.DstIP), t.DstPort)
+	}
+	var all []Connection
+	for _, f := range flows {
+		c := Connection{Protocol: f.Forward.Protocol, Timeout: f.TimeOut}
+		c.Src, c.Dst = ends(f.Forward)
+		c.ReplySrc, c.ReplyDst = ends(f.Reverse)
+		if tcp, ok := f.ProtoInfo.(*rtnetlink.ProtoInfoTCP); ok {
+			c.State = tcp.State
+		}
+		if c.Protocol == unix.IPPROTO_UDP || c.Protocol == unix.IPPROTO_TCP && c.State < nl.TCP_CONNTRACK_TIME_WAIT {
+			all = append(all, c)
+		}
+	}
+	return all, nil
+}
+
+// Track makes the kernel track connections that began elsewhere, in place of what it knows of them. A nil namespace means
+// that of the process.
+func Track(n *Namespace, all []Connection) error {
+	var cfg netlink.Config
+	if n != nil {
+		cfg.NetNS = n.FD()
+	}
+	conn, err := netlink.Dial(unix.NETLINK_NETFILTER, &cfg)
+	if err != nil {
+		return fmt.Errorf("track connections: %w", err)
+	}
+	defer func() { _ = conn.Close() }()
+	for _, c := range all {
+		attrs, err := c.encode()
+		if err == nil {
+			_, err = conn.Execute(ctMessage(ctDelete, netlink.Acknowledge, c.Src.Addr(), attrs))
+		}
+		if err == nil || errors.Is(err, unix.ENOENT) {
+			_, err = conn.Execute(ctMessage(ctNew, netlink.Acknowledge|netlink.Create|netlink.Excl, c.Src.Addr(), attrs))
+		}
+		if err != nil && !errors.Is(err, unix.EEXIST) { // a packet came in between
+			return fmt.Errorf("track %s to %s: %w", c.Src, c.Dst, err)
+		}
+	}
+	return nil
+}
+
+func (c Connection) encode() ([]byte, error) {
+	ae := netlink.NewAttributeEncoder()
+	ae.ByteOrder = binary.BigEndian
+	ae.Nested(ctaOrig, encodeTuple(c.Protocol, c.Src, c.Dst))
+	ae.Nested(ctaReply, encodeTuple(c.Protocol, c.Dst, c.Src)) // the kernel translates it
+	if c.ReplySrc != c.Dst {
+		ae.Nested(ctaNATDst, encodeNAT(c.ReplySrc))
+	}
+	if c.ReplyDst != c.Src {
+		ae.Nested(ctaNATSrc, encodeNAT(c.ReplyDst))
+	}
+	ae.Uint32(nl.CTA_TIMEOUT, c.Timeout)
+	ae.Uint32(nl.CTA_STATUS, ctAnswered)
+	if c.Protocol == unix.IPPROTO_TCP {
+		ae.Nested(nl.CTA_PROTOINFO, func(ae *netlink.AttributeEncoder) error {
+			ae.Nested(nl.CTA_PROTOINFO_TCP, func(ae *netlink.AttributeEncoder) error {
+				ae.Uint8(nl.CTA_PROTOINFO_TCP_STATE, c.State)
+				ae.Bytes(nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, []byte{tcpBeLiberal, tcpBeLiberal}) // flags and mask
+				ae.Bytes(nl.CTA_PROTOINFO_TCP_FLAGS_REPLY, []byte{tcpBeLiberal, tcpBeLiberal})
+				return nil
+			})
+			return nil
+		})
+	}
+	return ae.Encode()
+}
+
+func encodeTuple(protocol uint8, src, dst netip.AddrPort) func(*netlink.AttributeEncoder) error {
+	return func(ae *netlink.AttributeEncoder) error {
+		ae.Nested(ctaTupleIP, func(ae *netlink.AttributeEncoder) error {
+			ae.Bytes(nl.CTA_IP_V4_SRC, src.Addr().AsSlice())
+			ae.Bytes(nl.CTA_IP_V4_DST, dst.Addr().AsSlice())
+			return nil
+		})
+		ae.Nested(nl.CTA_TUPLE_PROTO, func(ae *netlink.AttributeEncoder) error {
+			ae.Uint8(nl.CTA_PROTO_NUM, protocol)
+			ae.Uint16(nl.CTA_PROTO_SRC_PORT, src.Port())
+			ae.Uint16(nl.CTA_PROTO_DST_PORT, dst.Port())
+			return nil
+		})
+		return nil
+	}
+}
+
+func encodeNAT(to netip.AddrPort) func(*netlink.AttributeEncoder) error {
+	return func(ae *netlink.AttributeEncoder) error {
+		ae.Bytes(ctaNATMinIP, to.Addr().AsSlice())
+		ae.Nested(ctaNATProto, func(ae *netlink.AttributeEncoder) error {
+			ae.Uint16(ctaNATPort, to.Port())
+			return nil
+		})
+		return nil
+	}
+}

@@ -1,0 +1,125 @@
+package nft
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+// Overlay is the name of the interface that connects a namespace with those of the same network on other hosts.
+const Overlay = "overlay"
+
+// Peer is another host, as one network sees it.
+type Peer struct {
+	// MAC is the source of its frames on the overlay. The host's table has compared it with the sender.
+	MAC net.HardwareAddr
+	// Addrs are the addresses of its guests, and so the sources that its packets may have.
+	Addrs []netip.Addr
+	// AnySource says that one of its guests may send from any address.
+	AnySource bool
+}
+
+// peerChanges adds the peers that have changed or gone to the plan.
+func (t *Table) peerChanges(p *plan, want []Peer) {
+	wanted := make(map[string]bool, len(want))
+	for _, peer := range want {
+		key := "peer " + peer.MAC.String()
+		wanted[key] = true
+		if had, ok := t.mu.peers[key]; ok && had.AnySource == peer.AnySource && slices.Equal(had.Addrs, peer.Addrs) {
+			continue
+		}
+		peer.Addrs = slices.Clone(peer.Addrs)
+		u := compilePeer(peer)
+		p.changes = append(p.changes, change{key, &u, func() { t.mu.peers[key] = peer }})
+	}
+	for key := range t.mu.peers {
+		if !wanted[key] {
+			p.changes = append(p.changes, change{key, nil, func() { delete(t.mu.peers, key) }})
+		}
+	}
+}
+
+// compilePeer returns the elements with which the guard checks a peer's packets as it checks those of a tap.
+func compilePeer(p Peer) desiredObjects {
+	card := string(ifname(Overlay)) + padded(p.MAC)
+	var u desiredObjects
+	if p.AnySource {
+		u.elements = append(u.elements, element{object{inet, anySource}, card, ""})
+	}
+	for _, a := range p.Addrs {
+		set := bound
+		if a.Is6() {
+			set = bound6
+		}
+		u.elements = append(u.elements, element{object{inet, set}, card + string(a.AsSlice()), ""})
+	}
+	return u
+}
+
+// Cluster says from whom the host takes VXLAN packets.
+type Cluster struct {
+	Self netip.Addr
+	Port int
+	// Hosts are the other hosts, with the MACs that they have on overlays.
+	Hosts map[netip.Addr]net.HardwareAddr
+	// Tunnel is the only interface by which they may come and go. Empty means any but the uplinks.
+	Tunnel string
+}
+
+// Sets of the host's table in a cluster.
+const (
+	hosts    = "hosts"     // addresses of the other hosts
+	hostMACs = "host_macs" // valid combinations of a VXLAN packet's source address and the source MAC inside
+)
+
+// innerSourceMAC is an offset from the UDP header: behind that, the VXLAN header and the destination MAC.
+const innerSourceMAC = 8 + 8 + 6
+
+// compile returns the sets of hosts, and a chain that keeps VXLAN packets out of the host's tracked connections: the
+// packets inside are tracked by their network.
+func (c *Cluster) compile() desiredObjects {
+	u := desiredObjects{sets: []object{{inet, hosts}, {inet, hostMACs}}, chains: []chain{
+		{object{inet, "to_hosts"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookOutput, -300, nftables.ChainPolicyAccept}, []rule{
+			{text: fmt.Sprintf("VXLAN at %d is not tracked", c.Port), exprs: join(toPort(UDP, c.Port), one(&expr.Notrack{}))}}}}}
+	if c.Tunnel != "" { // whatever becomes of the routes
+		u.chains[0].rules = append(u.chains[0].rules, rule{text: fmt.Sprintf("VXLAN at %d only by %s", c.Port, c.Tunnel),
+			exprs: join(toPort(UDP, c.Port), match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(c.Tunnel)), drop()})})
+	}
+	for a, mac := range c.Hosts {
+		addr := string(a.AsSlice())
+		u.elements = append(u.elements, element{object{inet, hosts}, addr, ""}, element{object{inet, hostMACs}, addr + padded(mac), ""})
+	}
+	return u
+}
+
+// guard returns rules that let a VXLAN packet in only from a host, and only with that host's MAC inside.
+func (c *Cluster) guard(uplinks string) []rule {
+	by, way := match{loadMeta(expr.MetaKeyIIFNAME), differs([]byte(uplinks))}, "not by "+uplinks
+	if c.Tunnel != "" {
+		by, way = iif(c.Tunnel), "by "+c.Tunnel
+	}
+	return []rule{
+		{text: fmt.Sprintf("VXLAN at %d from @%s, %s", c.Port, hostMACs, way), exprs: join(toPort(UDP, c.Port), by, ipv4(), match{
+			loadAddr(true, true), loadTo(unix.NFT_REG32_01, expr.PayloadBaseTransportHeader, innerSourceMAC, 6),
+			&expr.Lookup{SourceRegister: reg, SetName: hostMACs}, &expr.Notrack{}, accept()})},
+		{text: fmt.Sprintf("forged VXLAN at %d", c.Port), exprs: join(toPort(UDP, c.Port), toThisHost(), match{&expr.Counter{}, drop()})},
+	}
+}
+
+// toHosts returns rules for packets from the uplinks that close the other hosts like this one. Masquerading would give a
+// guest's VXLAN packet the address of its host, so none leaves, whatever its destination.
+func (c *Cluster) toHosts(services []Service) []rule {
+	rules := []rule{{text: fmt.Sprintf("VXLAN of a guest at %d", c.Port), exprs: join(toPort(UDP, c.Port), one(drop()))}}
+	for _, s := range services {
+		if !s.Addr.IsValid() || s.Addr.IsUnspecified() || s.Addr == c.Self || c.Hosts[s.Addr] != nil {
+			rules = append(rules, rule{text: "other hosts, like service " + s.String(),
+				exprs: join(inSet(hosts, true, false), toPort(s.Protocol, int(s.Port)), one(accept()))})
+		}
+	}
+	return append(rules, rule{text: "to other hosts", exprs: join(inSet(hosts, true, false), one(drop()))})
+}

@@ -1,0 +1,90 @@
+package netfw
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/netfw/link"
+	"github.com/aureole-cloud/aureole/netfw/nft"
+)
+
+// overlay is the applied part of a network that leads to other hosts.
+type overlay struct {
+	remote []Remote
+	peers  []nft.Peer    // remote, converted for the firewall
+	device *link.Overlay // nil if there is none, or it is to be read again
+	vni    int           // of the device
+	routed bool          // the kernel has the routes to remote
+}
+
+// setRemote notes the interfaces on other hosts, and reports whether they have changed.
+func (o *overlay) setRemote(want []Remote) bool {
+	if slices.EqualFunc(o.remote, want, func(a, b Remote) bool {
+		return a.ID == b.ID && a.Host == b.Host && a.AnySource == b.AnySource && slices.Equal(a.Addresses, b.Addresses)
+	}) {
+		return false
+	}
+	o.remote, o.peers, o.routed = slices.Clone(want), nil, false
+	index := map[netip.Addr]int{}
+	for k, r := range want {
+		o.remote[k].Addresses = slices.Clone(r.Addresses)
+		if _, ok := index[r.Host]; !ok {
+			index[r.Host] = len(o.peers)
+			o.peers = append(o.peers, nft.Peer{MAC: link.HostMAC(r.Host)})
+		}
+		p := &o.peers[index[r.Host]]
+		p.AnySource = p.AnySource || r.AnySource
+		for _, a := range r.Addresses {
+			p.Addrs = append(p.Addrs, a.IP)
+		}
+	}
+	return true
+}
+
+// ensureOverlay configures the VXLAN device and the routes to other hosts.
+func (n *network) ensureOverlay(vni int) error {
+	o := &n.overlay
+	if o.vni != vni {
+		o.vni, o.device, o.routed = vni, nil, false
+	}
+	if o.routed {
+		return nil
+	}
+	if err := n.routeRemote(); err != nil {
+		o.device = nil
+		return err
+	}
+	o.routed = true
+	return nil
+}
+
+func (n *network) routeRemote() (err error) {
+	o, u := &n.overlay, n.host.underlay.Load()
+	switch {
+	case o.vni == 0:
+		return link.DeleteLink(n.ns, nft.Overlay)
+	case u == nil:
+		return fmt.Errorf("%w: the host is not connected with the others", ErrInvalid)
+	case o.device == nil:
+		if o.device, err = link.EnsureOverlay(n.ns, nft.Overlay, "", o.vni, *u); err != nil {
+			return err
+		}
+	}
+	hosts := make(map[netip.Addr]netip.Addr, len(o.remote))
+	for _, r := range o.remote {
+		for _, a := range r.Addresses {
+			hosts[a.IP] = r.Host
+		}
+	}
+	return o.device.Route(hosts)
+}
+
+// guestMTU returns the MTU that guests are told: what reaches every other guest. Taps keep the network's own, for guests
+// that were told before there were other hosts. Those learn the MTU of a path by ICMP.
+func (h *Host) guestMTU(n *Network) int {
+	if u := h.underlay.Load(); u != nil {
+		return min(n.mtu(), u.MTU)
+	}
+	return n.mtu()
+}
