@@ -88,7 +88,7 @@ func (tx *Tx) makeVPC(spec VPCSpec, isDefault bool) (*VPC, error) {
 		return nil, err
 	}
 	vpc := &VPC{
-		ID: ids.New(ids.VPC), Account: tx.account, Default: isDefault, DNSSupport: true, DNSHostnames: isDefault, Created: tx.now,
+		ID: st.newVPCID(), Account: tx.account, Default: isDefault, DNSSupport: true, DNSHostnames: isDefault, Created: tx.now,
 		CIDRs:     []CIDRAssociation{{ID: ids.New(ids.VPCCIDRAssociation), CIDR: spec.CIDR}},
 		MainTable: ids.New(ids.RouteTable), MainAssociate: ids.New(ids.RouteTableAssociation),
 		DefaultACL: ids.New(ids.NetworkACL), DefaultGroup: ids.New(ids.SecurityGroup),

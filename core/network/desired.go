@@ -13,6 +13,8 @@ import (
 type Desired struct {
 	Index kv.Index // the commit of the store that it reflects
 	VPCs  []DesiredVPC
+	// Public maps the public addresses on other hosts, of all VPCs, to those hosts. [Service.AddRemote] sets it.
+	Public map[netip.Addr]netip.Addr
 }
 
 // DesiredVPC is the part of a VPC that a host needs. All lists are sorted by id.
@@ -22,6 +24,8 @@ type DesiredVPC struct {
 	Subnets    []DesiredSubnet
 	Interfaces []*Interface // the interfaces on this host
 	Groups     []DesiredGroup
+	VNI        int      // identifies the VPC between hosts; 0 without [Service.AddRemote]
+	Remote     []Remote // the interfaces on other hosts
 }
 
 // DesiredSubnet is a subnet and what applies to it. A DesiredVPC has all subnets of the VPC, because every host needs
@@ -63,7 +67,7 @@ func (d *DesiredVPC) SameShape(o *DesiredVPC) bool {
 
 // Same reports whether d and o are equal: they were derived from the same records.
 func (d *DesiredVPC) Same(o *DesiredVPC) bool {
-	return d.SameShape(o) && slices.Equal(d.Interfaces, o.Interfaces) &&
+	return d.SameShape(o) && slices.Equal(d.Interfaces, o.Interfaces) && d.VNI == o.VNI && slices.Equal(d.Remote, o.Remote) &&
 		slices.EqualFunc(d.Groups, o.Groups, func(a, b DesiredGroup) bool { return a.Group == b.Group && slices.Equal(a.Members, b.Members) })
 }
 

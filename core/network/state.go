@@ -36,6 +36,7 @@ type state struct {
 	members      index                            // group -> interfaces
 	referrers    index                            // group -> other groups with rules that refer to it
 	withDHCP     index                            // DHCP options -> VPCs
+	withVNI      index                            // last digits of the id -> VPCs
 	withTable    index                            // route table -> subnets that are explicitly associated with it
 	withACL      index                            // ACL -> subnets
 	routedTo     index                            // interface -> route tables with a route to it
@@ -48,7 +49,7 @@ func newState() *state {
 	st := &state{
 		byTag: map[byte]anyTable{}, byKind: map[ids.Kind]anyTable{},
 		inSubnet: index{}, ofInstance: index{}, members: index{}, referrers: index{}, withDHCP: index{}, withTable: index{},
-		withACL: index{}, routedTo: index{}, attachments: map[string]string{},
+		withACL: index{}, withVNI: index{}, routedTo: index{}, attachments: map[string]string{},
 		associations: map[string]string{}, used: map[string]map[netip.Addr]string{},
 	}
 	in := &st.inVPC
@@ -115,11 +116,13 @@ func enter(m map[string]string, key, id string) {
 
 func (st *state) linkVPC(v *VPC, id string) {
 	st.withDHCP.add(v.DHCPOptions, id)
+	st.withVNI.add(vniDigits(id), id)
 	enter(st.associations, v.MainAssociate, id)
 }
 
 func (st *state) unlinkVPC(v *VPC, id string) {
 	st.withDHCP.del(v.DHCPOptions, id)
+	st.withVNI.del(vniDigits(id), id)
 	delete(st.associations, v.MainAssociate)
 }
 
