@@ -35,6 +35,9 @@ type HostNetwork interface {
 	Remove(ctx context.Context, network string) error
 	PrepareTap(ctx context.Context, network, iface string) (string, error)
 	Plug(ctx context.Context, network, iface string) error
+	ApplyCluster(ctx context.Context, c netfw.Cluster) error
+	Connections(ctx context.Context, network, iface string) ([]netfw.Connection, error)
+	Track(ctx context.Context, network, iface string, all []netfw.Connection) error
 	Sweep(ctx context.Context) ([]netfw.Leftover, error)
 	Close() error
 }
@@ -191,6 +194,11 @@ func Open(ctx context.Context, c Config) (_ *Agent, err error) {
 	if err := a.holdLease(ctx); err != nil {
 		return nil, fmt.Errorf("agent: lease of the host: %w", err)
 	}
+	if a.net != nil {
+		if a.network.locations, err = compute.FollowLocations(ctx, c.Store, a.log); err != nil {
+			return nil, fmt.Errorf("agent: %w", err)
+		}
+	}
 	if err := a.exportSnapshots(background); err != nil {
 		return nil, fmt.Errorf("agent: socket for snapshots: %w", err)
 	}
@@ -222,6 +230,9 @@ func (a *Agent) end() {
 	a.stop()
 	a.queue.wait()
 	a.work.Wait()
+	if a.network.locations != nil {
+		a.network.locations.Close()
+	}
 }
 
 // registerHost stores the capacity of the host.

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/netfw"
@@ -18,6 +19,8 @@ import (
 
 // hostNetwork records which instances are on the host's network, and what was applied for each VPC.
 type hostNetwork struct {
+	locations *compute.Locations // nil if machines have no network
+
 	mu      sync.Mutex // held while changes are applied
 	on      map[string]bool
 	applied map[string]*appliedVPC
@@ -64,6 +67,10 @@ func (a *Agent) followNetwork(ctx context.Context) {
 	if a.net == nil {
 		return
 	}
+	var moved <-chan struct{}
+	if a.network.locations != nil {
+		moved = a.network.locations.Changed()
+	}
 	for {
 		changed := a.cfg.Network.Changed()
 		if err := a.apply(ctx, nil); err != nil && ctx.Err() == nil {
@@ -78,6 +85,7 @@ func (a *Agent) followNetwork(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-changed:
+		case <-moved:
 		}
 		if wait := gather - time.Since(applied); wait > 0 && !sleep(ctx, wait) {
 			return
@@ -137,13 +145,16 @@ func (a *Agent) runBatch(ctx context.Context, t *applyBatch) error {
 			}
 		}
 	}
-	version := a.cfg.Network.Version()
+	version := a.networkVersion()
 	if same && w.version == version {
 		return nil
 	}
 	w.version = 0
 	desired := a.cfg.Network.DesiredOf(maps.Keys(w.on))
 	failed := applyError{}
+	if err := a.applyCluster(ctx, &desired); err != nil {
+		failed["hosts"] = err
+	}
 	present := map[string]bool{}
 	for i := range desired.VPCs {
 		d := &desired.VPCs[i]
@@ -202,6 +213,7 @@ func (a *Agent) plug(ctx context.Context, id string) error {
 	if a.net == nil {
 		return nil
 	}
+	a.awaitLocations(ctx)
 	applied := a.apply(ctx, map[string]bool{id: true})
 	for _, e := range a.cfg.Network.InterfacesOf(id) {
 		if err := a.net.Plug(ctx, e.VPC, e.ID); err != nil {
@@ -214,6 +226,7 @@ func (a *Agent) plug(ctx context.Context, id string) error {
 // unplug removes the interfaces of an instance from the network, with their taps and rules. Errors of VPCs that the
 // instance is not in are ignored, so that they do not keep it from being stopped or terminated.
 func (a *Agent) unplug(ctx context.Context, id string) error {
+	a.awaitLocations(ctx)
 	err := a.apply(ctx, map[string]bool{id: false})
 	var failed applyError
 	if !errors.As(err, &failed) {
@@ -254,11 +267,10 @@ func (a *Agent) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network 
 		for _, ad := range i.Addresses {
 			local[ad.IP] = true
 		}
-		if e.Attachment.ResourceNameA {
-			n.Records = append(n.Records, netfw.Record{Name: e.Attachment.Instance + "." + n.Domain, Addresses: []netip.Addr{e.Addresses[0].Private}})
-		}
+		addResourceName(&n, e)
 		n.Interfaces = append(n.Interfaces, *i)
 	}
+	a.translateRemote(&n, d, old, internet)
 	for _, g := range d.Groups {
 		out := netfw.Group{ID: g.Group.ID}
 		if said, ok := saidGroups[g.Group]; ok {
@@ -281,6 +293,13 @@ func (a *Agent) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network 
 		n.Groups = append(n.Groups, out)
 	}
 	return n
+}
+
+// addResourceName tells the resolver the name with the id of an interface's instance, if it is to know it.
+func addResourceName(n *netfw.Network, e *network.Interface) {
+	if e.Attachment.ResourceNameA {
+		n.Records = append(n.Records, netfw.Record{Name: e.Attachment.Instance + "." + n.Domain, Addresses: []netip.Addr{e.Addresses[0].Private}})
+	}
 }
 
 // lastApplied returns what translate made of the records in v. It leaves out the interfaces if the VPC or one of its

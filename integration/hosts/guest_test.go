@@ -3,7 +3,6 @@ package hosts_test
 import (
 	"fmt"
 	"net"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -100,7 +99,6 @@ func stateReason(i types.Instance) string {
 func (g *guest) dial(t testing.TB) (client *ssh.Client) {
 	t.Helper()
 	g.await(t, types.InstanceStateNameRunning)
-	output(t, exec.Command("ip", "route", "replace", g.public, "via", g.region.hostOf(t, g.id).ip))
 	eventually(t, "ssh to "+g.id, func() error {
 		c, err := net.DialTimeout("tcp", net.JoinHostPort(g.public, "22"), 2*time.Second)
 		if err != nil {

@@ -52,6 +52,12 @@ func (r *region) clean(t testing.TB) {
 	})
 	for _, h := range r.hosts {
 		h.awaitEmpty(t)
+		eventually(t, "ways to other hosts left on "+h.name, func() error {
+			if left := h.run(t, "sh", "-c", "(ip route; ip neigh show nud permanent; bridge fdb) | grep auuhosts; true"); left != "" {
+				return errors.New(left)
+			}
+			return nil
+		})
 		must(t, h.Damage())
 	}
 }
@@ -64,7 +70,7 @@ func (h *host) awaitEmpty(t testing.TB) {
 			return fmt.Errorf("%+v", s)
 		}
 		if left := h.run(t, "sh", "-c", `virsh -q -c qemu:///system list --all --name; virsh -q -c qemu:///system secret-list
-			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174
+			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174 | grep -v auuhosts
 			ip -brief link | grep '^au[tu]' | grep -v '^auuhosts'
 			find "$0/machines" -mindepth 2 2>/dev/null | grep -E '/(i|vol)-|\.new$' | grep -v /consoles/; true`, h.Data[0]); left != "" {
 			return errors.New(left)

@@ -60,6 +60,8 @@ type Config struct {
 	LibvirtSocket  string        // path of libvirtd's socket
 	HostPrefix     string        // prefix for the names of taps, namespaces and nftables tables on the host
 	HostServices   []string      // ports of this machine that instances may reach besides the endpoint
+	PublicRouted   bool          // public addresses are reached from outside, so they are not masqueraded
+	EncryptOverlay bool          // packets of instances are encrypted between hosts
 	InstanceFolder string        // for disks and cached images; "" means a folder in the first data folder
 	InstanceTypes  string        // file with instance types in addition to the built-in ones
 	VCPUOvercommit float64       // vCPUs that instances may have, per processor of the host

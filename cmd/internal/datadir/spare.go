@@ -14,7 +14,7 @@ func StoreDir(path string) string { return filepath.Join(path, "store") }
 
 // spareFiles are what a further folder needs beside a copy of the store to take the place of the first. The manifest is last.
 func spareFiles() []string {
-	return append(sharedFiles(), "instance-identity.pem", "node.key.copy", "node.key", "aureole.json.copy", "aureole.json")
+	return append(sharedFiles(), "node.key.copy", "node.key", "aureole.json.copy", "aureole.json")
 }
 
 // Spares returns the folders that have or had a copy of the store; none if it has only one.

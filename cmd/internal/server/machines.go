@@ -239,9 +239,13 @@ func (s *Server) openHostNetwork(ctx context.Context) func(agent.Metadata) (agen
 		if err != nil {
 			return nil, fmt.Errorf("the key that signs instance identity documents: %w", err)
 		}
+		var secret []byte
+		if s.cfg.EncryptOverlay {
+			secret = key // all members have the same
+		}
 		return netfw.Open(ctx, netfw.Config{
-			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: tokens.Sum(nil), Masquerade: true,
-			Services: s.hostServices(), Sockets: s.limits.guests, Log: s.log.With("part", "netfw"),
+			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: tokens.Sum(nil), Masquerade: !s.cfg.PublicRouted,
+			Services: s.hostServices(), Sockets: s.limits.guests, TunnelSecret: secret, Log: s.log.With("part", "netfw"),
 		})
 	}
 }
