@@ -51,7 +51,7 @@ var layers = map[string][]string{
 	"core/object/tagging":      {"core/errs"},
 	"core/object/storageclass": {"core/errs"},
 	// The agent connects the records in the store with the machines and networks of the host.
-	"core/agent": {"core/errs", "core/iam", "core/compute", "core/network", "core/tags", "core/chunk", "core/errs", "hypervisor", "hypervisor/fence", "hypervisor/image", "hypervisor/nbd", "netfw", "netfw/imds", "core/controlstore", "storage/kv"},
+	"core/agent": {"core/errs", "core/iam", "core/compute", "core/network", "core/tags", "core/chunk", "core/errs", "hypervisor", "hypervisor/fence", "hypervisor/image", "hypervisor/nbd", "netfw", "netfw/imds", "core/controlstore", "storage/kv", "storage/peer", "storage/replica"},
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},
 
@@ -67,6 +67,7 @@ var layers = map[string][]string{
 	"storage/peer":                {"storage/peer"},
 	"storage/cluster":             {"storage/kv", "storage/kv/local", "storage/kv/replicated", "storage/peer"},
 	"storage/blobpool/remote":     {"storage/blob", "storage/blobpool", "storage/blobref", "storage/peer"},
+	"storage/replica":             {"storage/peer"},
 	"storage/mirror":              {},
 	"storage/ring":                {"storage/blobref"},
 	"storage/blob":                {"storage/blobref", "storage/syncmark"},

@@ -32,13 +32,15 @@ type Method byte
 // The methods.
 const (
 	ping    Method = 2
-	Join    Method = 3 // admission of a new member
-	Store   Method = 4 // the replicated store
-	Devices Method = 5 // blobs
-	Status  Method = 6 // what a member says about itself
-	Console Method = 7 // the console of an instance
-	Display Method = 8 // a screenshot of an instance
-	methods        = 9
+	Join    Method = 3  // admission of a new member
+	Store   Method = 4  // the replicated store
+	Devices Method = 5  // blobs
+	Status  Method = 6  // what a member says about itself
+	Console Method = 7  // the console of an instance
+	Display Method = 8  // a screenshot of an instance
+	Copy    Method = 10 // the copy of a volume
+	Migrate Method = 11 // a running machine
+	methods        = 12
 )
 
 // Limits for connections that have not proved to be of a member.
