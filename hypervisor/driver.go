@@ -71,6 +71,10 @@ type Driver interface {
 	// not saved are attached. It returns ErrInvalid if the state is damaged or does not fit. After an error, or if the call
 	// was interrupted, the caller must destroy the machine.
 	Restore(ctx context.Context, s *Spec, r io.Reader) error
+	// Migrate is like Save, but the guest runs until nearly all is written, and is slowed down if it changes its memory faster.
+	// After an error the machine may run or be paused. Until it is resumed, it must not be asked to change its
+	// disks; nor must a machine that is restored with LateDisks.
+	Migrate(ctx context.Context, name string, w io.Writer) error
 
 	// AttachDisk attaches a disk, also for later starts. It does nothing if the machine has a disk with the same serial
 	// and source. It returns ErrInvalid if the disk with that serial has another source.

@@ -46,6 +46,8 @@ type Spec struct {
 	Boot Boot
 	// Disks are the disks in the order in which the guest sees them. The first is the root disk.
 	Disks []Disk
+	// LateDisks says that the files of the disks may change between Restore and Resume.
+	LateDisks bool
 	// NICs are the network interfaces in the order in which the guest sees them.
 	NICs []NIC
 	// ConsoleLog is the absolute path of a file to which the output of the serial console is appended. Its folder must
@@ -93,6 +95,9 @@ type Disk struct {
 	Format Format
 	// Layers are the frozen QCOW2 files of this disk between Path and Backing, from the top down.
 	Layers []string
+	// Through, unless it is empty, is the socket of an NBD server through which Path and Layers are opened, as exports with
+	// those names. Each write of the guest is flushed. If the server fails, the machine is paused, as described at NBD.
+	Through string
 	// Key encrypts Path and Layers with LUKS, unless it is empty. No other disk of the host may then have the same serial.
 	Key Key
 	// Backing is the backing file of a QCOW2 file. Several machines may share it, so its owner and security label are not
@@ -256,6 +261,9 @@ func (d *Disk) Validate() error {
 	}
 	if d.Shareable && d.Format != Raw {
 		return fmt.Errorf("format %q: only a raw file is shareable", d.Format)
+	}
+	if d.Through != "" && (d.Format != QCOW2 || d.Base || !cleanPath(d.Through)) {
+		return fmt.Errorf("socket %q: needs a clean absolute path, and a qcow2 file that is not shared", d.Through)
 	}
 	for _, layer := range d.Layers {
 		if !cleanPath(layer) || layer == d.Path {

@@ -20,7 +20,11 @@ import (
 // names of backing files in headers decide nothing.
 
 // source returns the name by which the tools open a disk.
-func source(d *hypervisor.Disk) string {
+func source(d *hypervisor.Disk) string { return sourceWriting(d, d.Path) }
+
+// sourceWriting is like source, and names the files that may be written. Only those are opened by d.Through, because the tools
+// refuse an export below a header that names a backing file.
+func sourceWriting(d *hypervisor.Disk, written ...string) string {
 	node := func(path string, format hypervisor.Format, below map[string]any) map[string]any {
 		n := map[string]any{"driver": format, "file": map[string]any{"driver": "file", "filename": path}}
 		if format == hypervisor.QCOW2 {
@@ -28,15 +32,21 @@ func source(d *hypervisor.Disk) string {
 		}
 		return n
 	}
+	export := func(socket, name string) map[string]any {
+		return map[string]any{"driver": "nbd", "export": name, "server": map[string]any{"type": "unix", "path": socket}}
+	}
 	var top map[string]any
 	if b := d.Backing; b != nil {
 		top = node(b.Path, b.Format, nil)
 		if b.Export != "" {
-			top["file"] = map[string]any{"driver": "nbd", "export": b.Export, "server": map[string]any{"type": "unix", "path": b.Path}}
+			top["file"] = export(b.Path, b.Export)
 		}
 	}
 	for _, path := range slices.Backward(append([]string{d.Path}, d.Layers...)) {
 		top = node(path, d.Format, top)
+		if d.Through != "" && slices.Contains(written, path) {
+			top["file"] = export(d.Through, path)
+		}
 		if d.Key != "" && d.Format == hypervisor.Raw {
 			top["driver"], top["key-secret"] = "luks", "key"
 		} else if d.Key != "" {
@@ -117,7 +127,14 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	above, bottom := files[n-3], files[n-1]
 	part := *d
 	part.Path, part.Layers = files[n-2], files[n-1:]
-	if err := run(ctx, tool(ctx, d.Key, "qemu-img", "commit", "-q", "-d", source(&part))); err != nil {
+	if d.Through != "" {
+		alone := part
+		alone.Layers, alone.Backing = nil, nil
+		if err := run(ctx, tool(ctx, d.Key, "qemu-img", "rebase", "-u", "-b", "", source(&alone))); err != nil {
+			return err
+		}
+	}
+	if err := run(ctx, tool(ctx, d.Key, "qemu-img", "commit", "-q", "-d", sourceWriting(&part, part.Path, bottom))); err != nil {
 		return err
 	}
 	if err := syncFile(bottom); err != nil {

@@ -39,17 +39,29 @@ func (d *Driver) Disks(ctx context.Context, name string) (map[string][]string, e
 
 // filesOf returns the files of a disk, from the top down.
 func filesOf(x *lx.DomainDisk) (files []string) {
-	if x.Source != nil && x.Source.File != nil {
-		files = append(files, x.Source.File.File)
+	if path := pathOf(x.Source); path != "" {
+		files = append(files, path)
 	}
 	for b := x.BackingStore; b != nil && b.Source != nil; b = b.BackingStore {
-		if b.Source.File != nil {
-			files = append(files, b.Source.File.File)
+		if path := pathOf(b.Source); path != "" {
+			files = append(files, path)
 		} else if n := b.Source.Network; n != nil && len(n.Hosts) > 0 {
 			files = append(files, n.Hosts[0].Socket)
 		}
 	}
 	return files
+}
+
+// pathOf returns the file of a source, also if it is opened through a server, or an empty string.
+func pathOf(s *lx.DomainDiskSource) string {
+	switch {
+	case s == nil:
+	case s.File != nil:
+		return s.File.File
+	case s.Network != nil && strings.HasPrefix(s.Network.Name, "/"):
+		return s.Network.Name
+	}
+	return ""
 }
 
 // FreezeDisks puts new layers on disks; see hypervisor.Driver.
@@ -191,6 +203,9 @@ func abortJob(l *lv.Libvirt, dom lv.Domain, target string) error {
 // layerXML returns the source for one of a disk's own files.
 func layerXML(d *hypervisor.Disk, path string) *lx.DomainDiskSource {
 	source := &lx.DomainDiskSource{File: &lx.DomainDiskSourceFile{File: path}}
+	if d.Through != "" {
+		source = exportXML(d.Through, path)
+	}
 	if d.Key != "" {
 		source.Encryption = &lx.DomainDiskEncryption{Format: "luks", Secrets: []lx.DomainDiskSecret{{Type: "passphrase", UUID: keyUUID(d.Serial)}}}
 	}

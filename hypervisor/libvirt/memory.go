@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -24,6 +25,8 @@ import (
 
 const maxSavedXML = 1 << 20
 
+const savedMemory = "memory-backend=saved"
+
 // Save writes the state of a machine to w; see hypervisor.Driver.
 func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
 	if d.test {
@@ -31,6 +34,14 @@ func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
 	}
 	if err := d.pauseForSave(ctx, name); err != nil {
 		return err
+	}
+	return d.Migrate(ctx, name, w)
+}
+
+// Migrate writes the state of a machine to w while it runs; see hypervisor.Driver.
+func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
+	if d.test {
+		return fmt.Errorf("migrate %s: %w: test instances have no memory", name, hypervisor.ErrUnsupported)
 	}
 	var text string
 	err := d.on(ctx, "save", name, func(l *lv.Libvirt, dom lv.Domain) error {
@@ -53,7 +64,7 @@ func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
 		return err
 	}
 	copied := d.migrateTo(ctx, name, w)
-	status, err := d.awaitMigration(ctx, name)
+	status, err := d.awaitMigration(context.WithoutCancel(ctx), name) // or it might pause the machine later
 	if err = cmp.Or(copied, err); err == nil && status != "completed" {
 		err = fmt.Errorf("save %s: the migration has %s", name, status)
 	}
@@ -73,7 +84,7 @@ func (d *Driver) pauseForSave(ctx context.Context, name string) error {
 }
 
 func (d *Driver) migrateTo(ctx context.Context, name string, w io.Writer) error {
-	socket, err := d.prepareMigration(ctx, name)
+	socket, err := d.prepareMigration(ctx, name, false)
 	if err != nil {
 		return err
 	}
@@ -111,13 +122,22 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 		return err
 	}
 	state := bufio.NewReaderSize(r, maxSavedXML)
-	if err := arrangeAsSaved(x, state); err != nil {
+	saved, err := readSaved(state)
+	if err == nil {
+		err = arrangeAsSaved(x, saved)
+	}
+	if err != nil {
 		return fmt.Errorf("restore %s: %w: %w", s.Name, hypervisor.ErrInvalid, err)
 	}
 	if err := d.define(ctx, s, x); err != nil {
 		return err
 	}
-	x.QEMUCommandline = commandLine(append(memoryArguments(s, "off"), "-incoming", "defer")...) // for this run only
+	memory := memoryArguments(s, "off")
+	if had := saved.QEMUCommandline; memory == nil && had != nil && slices.Contains(had.Args, lx.DomainQEMUCommandlineArg{Value: savedMemory}) {
+		// The machine began with a memory file. The state has all of its memory, under that name.
+		memory = []string{"-object", fmt.Sprintf("memory-backend-ram,id=saved,size=%d", s.Memory), "-machine", savedMemory}
+	}
+	x.QEMUCommandline = commandLine(append(memory, "-incoming", "defer")...) // for this run only
 	text, err := x.Marshal()
 	if err != nil {
 		return err
@@ -127,7 +147,7 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 		return err
 	})
 	if err == nil {
-		err = d.migrateFrom(ctx, s.Name, state)
+		err = d.migrateFrom(ctx, s.Name, s.LateDisks, state)
 	}
 	for i := 0; i < len(s.NICs) && err == nil; i++ {
 		err = d.AttachNIC(ctx, s.Name, &s.NICs[i])
@@ -135,8 +155,8 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 	return err
 }
 
-func (d *Driver) migrateFrom(ctx context.Context, name string, r io.Reader) error {
-	socket, err := d.prepareMigration(ctx, name)
+func (d *Driver) migrateFrom(ctx context.Context, name string, lateDisks bool, r io.Reader) error {
+	socket, err := d.prepareMigration(ctx, name, lateDisks)
 	if err != nil {
 		return err
 	}
@@ -156,16 +176,18 @@ func (d *Driver) migrateFrom(ctx context.Context, name string, r io.Reader) erro
 	return err
 }
 
-// arrangeAsSaved reads the XML of a saved state, and gives x the same devices at the same addresses.
-func arrangeAsSaved(x *lx.Domain, state *bufio.Reader) error {
+// readSaved reads the XML of a saved state.
+func readSaved(state *bufio.Reader) (*lx.Domain, error) {
 	text, err := state.ReadSlice(0)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	var saved lx.Domain
-	if err := saved.Unmarshal(string(text[:len(text)-1])); err != nil {
-		return err
-	}
+	saved := new(lx.Domain)
+	return saved, saved.Unmarshal(string(text[:len(text)-1]))
+}
+
+// arrangeAsSaved gives x the devices of a saved machine, at the same addresses.
+func arrangeAsSaved(x, saved *lx.Domain) error {
 	have, had := x.Devices, saved.Devices
 	if saved.OS == nil || had == nil || len(have.Disks) != len(had.Disks) {
 		return errors.New("the machine had other disks")
@@ -184,7 +206,7 @@ func arrangeAsSaved(x *lx.Domain, state *bufio.Reader) error {
 	}
 	var cards []lx.DomainInterface
 	for _, card := range have.Interfaces {
-		if old := findNIC(&saved, card.MAC.Address); old != nil {
+		if old := findNIC(saved, card.MAC.Address); old != nil {
 			card.Address = old.Address
 			cards = append(cards, card)
 		}
@@ -199,7 +221,7 @@ func memoryArguments(s *hypervisor.Spec, share string) []string {
 		return nil
 	}
 	backend := fmt.Sprintf("memory-backend-file,id=saved,size=%d,share=%s,mem-path=%s", s.Memory, share, strings.ReplaceAll(s.MemoryFile, ",", ",,"))
-	return []string{"-object", backend, "-machine", "memory-backend=saved"}
+	return []string{"-object", backend, "-machine", savedMemory}
 }
 
 func commandLine(arguments ...string) *lx.DomainQEMUCommandline {

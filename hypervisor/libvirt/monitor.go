@@ -66,7 +66,7 @@ func (d *Driver) awaitStatus(ctx context.Context, name, query string, busy ...st
 
 // prepareMigration makes migrations leave out a memory file, and returns the path for their socket. That is beside the
 // monitor's socket, in a folder that the emulator may use and that the daemon removes with it.
-func (d *Driver) prepareMigration(ctx context.Context, name string) (*net.UnixAddr, error) {
+func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bool) (*net.UnixAddr, error) {
 	var devices []struct{ Label, Filename string }
 	if err := d.monitor(ctx, name, "query-chardev", object{}, &devices); err != nil {
 		return nil, err
@@ -75,7 +75,11 @@ func (d *Driver) prepareMigration(ctx context.Context, name string) (*net.UnixAd
 		path, _, _ := strings.Cut(strings.TrimPrefix(dev.Filename, "unix:"), ",")
 		if dev.Label == "charmonitor" && filepath.IsAbs(path) {
 			return &net.UnixAddr{Net: "unix", Name: filepath.Join(filepath.Dir(path), "memory.sock")},
-				d.monitor(ctx, name, "migrate-set-capabilities", object{"capabilities": []object{{"capability": "x-ignore-shared", "state": true}}}, nil)
+				d.monitor(ctx, name, "migrate-set-capabilities", object{"capabilities": []object{
+					{"capability": "x-ignore-shared", "state": true},
+					{"capability": "auto-converge", "state": true},
+					{"capability": "late-block-activate", "state": lateDisks},
+				}}, nil)
 		}
 	}
 	return nil, fmt.Errorf("%w: the monitor of %s has no socket", hypervisor.ErrUnsupported, name)

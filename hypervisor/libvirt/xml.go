@@ -212,6 +212,9 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	}
 	// If the host's disk is full, the machine is paused, so that no data is lost. Other errors are reported to the guest.
 	x.Driver.ErrorPolicy = "enospace"
+	if d.Through != "" {
+		x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "writethrough", "stop", "stop"
+	}
 	x.BackingStore = &lx.DomainDiskBackingStore{} // ends the chain: the daemon must not look for more
 	if b := d.Backing; b != nil {
 		x.BackingStore = &lx.DomainDiskBackingStore{
@@ -220,9 +223,7 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 			BackingStore: &lx.DomainDiskBackingStore{},
 		}
 		if b.Export != "" {
-			x.BackingStore.Source = &lx.DomainDiskSource{Network: &lx.DomainDiskSourceNetwork{
-				Protocol: "nbd", Name: b.Export, Hosts: []lx.DomainDiskSourceHost{{Transport: "unix", Socket: b.Path}},
-			}}
+			x.BackingStore.Source = exportXML(b.Path, b.Export)
 			x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "stop", "stop"
 		}
 	}
@@ -232,6 +233,12 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 		}
 	}
 	return x
+}
+
+func exportXML(socket, name string) *lx.DomainDiskSource {
+	return &lx.DomainDiskSource{Network: &lx.DomainDiskSourceNetwork{
+		Protocol: "nbd", Name: name, Hosts: []lx.DomainDiskSourceHost{{Transport: "unix", Socket: socket}},
+	}}
 }
 
 // noRelabel returns a label that keeps the daemon from changing the owner of a shared file.
@@ -270,7 +277,7 @@ func sameSource(x *lx.DomainDisk, d *hypervisor.Disk) bool {
 		h := w.Hosts[0]
 		return h.Socket == n.Socket && (n.Socket != "" || h.Name == n.Host && h.Port == strconv.Itoa(n.Port))
 	}
-	return x.Source.File != nil && x.Source.File.File == d.Path
+	return pathOf(x.Source) == d.Path
 }
 
 // freeTarget returns the first device name that none of the descriptions uses.

@@ -1,8 +1,8 @@
-// Package nbd serves disks for reading by the Network Block Device protocol
-// (https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md), as far as qemu needs it for a backing file: fixed
-// newstyle negotiation, structured replies, reads and block status.
+// Package nbd serves disks by the Network Block Device protocol
+// (https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md), as far as qemu needs it for a file: fixed
+// newstyle negotiation, structured replies, reads, block status, writes, trims and flushes.
 //
-// A read is answered with all its bytes or with an error. Whoever can connect can read every export. The package knows
+// A read is answered with all its bytes or with an error. Whoever can connect can use every export. The package knows
 // nothing of where the bytes come from.
 package nbd
 
@@ -11,7 +11,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"slices"
@@ -27,6 +26,17 @@ type Export interface {
 	Extent(ctx context.Context, offset, limit int64) (length int64, data bool, err error)
 }
 
+// Writable is an export that can be changed. Its methods are called concurrently. Their context is done when the client is gone.
+type Writable interface {
+	Export
+	Write(ctx context.Context, p []byte, offset int64) error
+	Trim(ctx context.Context, offset, length int64) error
+	// Flush makes the changes durable that have returned.
+	Flush(ctx context.Context) error
+	// Close is called last.
+	Close() error
+}
+
 // Numbers of the protocol.
 const (
 	optionReplyMagic = 0x3e889045565a9
@@ -37,9 +47,11 @@ const (
 	repAck, repInfo, repMetaContext              = 1, 3, 4
 	repUnsupported, repUnknown                   = 1<<31 + 1, 1<<31 + 6
 	cmdRead, cmdDisconnect, cmdBlockStatus       = 0, 2, 7
+	cmdWrite, cmdFlush, cmdTrim                  = 1, 3, 4
 	chunkData, chunkBlockStatus, chunkError      = 1, 5, 1<<15 + 1
 
-	readOnly   = 3 // with "has flags"
+	readOnly   = 3          // with "has flags"
+	readWrite  = 1 | 4 | 32 // with flush and trim
 	lastChunk  = 1
 	stateHole  = 1
 	errIO      = 5
@@ -50,7 +62,8 @@ const (
 // Limits of a connection.
 const (
 	maxOption      = 8 << 10
-	maxRead        = 32 << 20
+	maxRequests    = 32 // at a time; more than qemu sends, so that the end of its connection is seen at once
+	maxData        = 32 << 20
 	maxNegotiation = time.Minute
 )
 
@@ -69,10 +82,15 @@ func Serve(ctx context.Context, conn net.Conn, open func(ctx context.Context, na
 	if err != nil {
 		return errors.Join(err, reply(conn, optGo, repUnknown, nil))
 	}
+	flags, parallel := byte(readOnly), 1
+	if w, ok := export.(Writable); ok {
+		defer w.Close()
+		flags, parallel = readWrite, maxRequests
+	}
 	info := binary.BigEndian.AppendUint64([]byte{0, 0}, uint64(export.Size()))
-	err = errors.Join(reply(conn, optGo, repInfo, append(info, 0, readOnly)), reply(conn, optGo, repAck, nil), conn.SetDeadline(time.Time{}))
-	for err == nil {
-		err = answer(ctx, conn, export)
+	err = errors.Join(reply(conn, optGo, repInfo, append(info, 0, flags)), reply(conn, optGo, repAck, nil), conn.SetDeadline(time.Time{}))
+	if err == nil {
+		err = transmit(ctx, conn, export, parallel)
 	}
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -117,54 +135,5 @@ func negotiate(conn io.ReadWriter) (string, error) {
 func reply(w io.Writer, option, kind uint32, body []byte) error {
 	be := binary.BigEndian
 	_, err := w.Write(slices.Concat(be.AppendUint64(nil, optionReplyMagic), be.AppendUint32(nil, option), be.AppendUint32(nil, kind), be.AppendUint32(nil, uint32(len(body))), body))
-	return err
-}
-
-// header begins a request and a chunk of a reply.
-type header struct {
-	Magic       uint32
-	Flags, Type uint16
-	Cookie      uint64
-}
-
-// answer answers one request. It returns io.EOF after the last.
-func answer(ctx context.Context, conn net.Conn, export Export) error {
-	be := binary.BigEndian
-	var r struct {
-		Head   header
-		Offset int64
-		Length uint32
-	}
-	err := binary.Read(conn, be, &r)
-	var kind uint16
-	var body []byte
-	switch length := int64(r.Length); {
-	case err != nil:
-		return err
-	case r.Head.Type == cmdDisconnect:
-		return io.EOF
-	case r.Head.Magic != requestMagic || length == 0 || r.Offset < 0 || r.Offset > export.Size()-length:
-		return errors.New("nbd: malformed request")
-	case r.Head.Type == cmdRead && length <= maxRead:
-		kind, body = chunkData, make([]byte, 8+length)
-		be.PutUint64(body, uint64(r.Offset))
-		err = export.Read(ctx, body[8:], r.Offset)
-	case r.Head.Type == cmdBlockStatus:
-		// A hole is not said to be zeros. qemu would take it for allocated, and a stream would copy it.
-		state, data := uint32(stateHole), false
-		if length, data, err = export.Extent(ctx, r.Offset, length); data {
-			state = 0
-		}
-		kind, body = chunkBlockStatus, be.AppendUint32(be.AppendUint32(be.AppendUint32(nil, contextID), uint32(length)), state)
-	default:
-		return fmt.Errorf("nbd: unsupported command %d for %d bytes", r.Head.Type, length)
-	}
-	if err != nil {
-		kind, body = chunkError, append(be.AppendUint32(nil, errIO), 0, 0) // without a message
-	}
-	head, err := binary.Append(nil, be, header{chunkMagic, lastChunk, kind, r.Head.Cookie})
-	if err == nil {
-		_, err = (&net.Buffers{be.AppendUint32(head, uint32(len(body))), body}).WriteTo(conn)
-	}
 	return err
 }
