@@ -127,6 +127,15 @@ func (s *Server) encodeVolumeStatus(v *compute.Volume) model.VolumeStatusItem {
 	out.VolumeStatus = &model.VolumeStatusInfo{Status: &status, Details: []model.VolumeStatusDetails{
 		{Name: new("io-enabled"), Status: &check}, {Name: new("initialization-state"), Status: &initialization},
 	}}
+	if v.Mirrored {
+		mirror := "in-sync"
+		if !v.Protected() {
+			if mirror = "stale"; status == "ok" {
+				out.VolumeStatus.Status = new("warning")
+			}
+		}
+		out.VolumeStatus.Details = append(out.VolumeStatus.Details, model.VolumeStatusDetails{Name: new("mirror"), Status: &mirror})
+	}
 	return out
 }
 

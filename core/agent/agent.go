@@ -22,6 +22,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/replica"
 )
 
 // Objects opens objects of the system's bucket, which holds the images.
@@ -60,6 +62,8 @@ type Config struct {
 	Disks   bool // whether machines have disks; test instances have none
 	Objects Objects
 	Logger  *slog.Logger
+	// Call begins a call of [Agent.ServeCopy] or [Agent.ServeMigration] on another host.
+	Call func(ctx context.Context, host string, m peer.Method, request []byte) (*peer.Conn, error)
 	// Kind is the name of the hypervisor: libvirt or test.
 	Kind string
 	// VCPUs and MemoryMiB set the capacity that instances may use. 0 means what the host has; its vCPUs are multiplied by
@@ -126,6 +130,7 @@ type Agent struct {
 	queue   *queue
 	network hostNetwork
 	locks   locks
+	copies  copies
 	socket  string // at which snapshots are exported; empty if they are not
 
 	// These limit how many empty files are made, snapshots restored, and snapshots stored at a time.
@@ -148,6 +153,7 @@ func Open(ctx context.Context, c Config) (_ *Agent, err error) {
 	c.setDefaults()
 	a := &Agent{cfg: c, log: c.Logger, hv: c.Hypervisor}
 	a.creates, a.restores, a.uploads = semaphore.NewWeighted(int64(c.Parallel)), semaphore.NewWeighted(maxCopies), semaphore.NewWeighted(maxCopies)
+	a.copies = copies{slots: semaphore.NewWeighted(maxCopies), sets: map[string]*replica.Set{}, arriving: map[string]*compute.Volume{}}
 	a.warming, a.screenshots = semaphore.NewWeighted(1), semaphore.NewWeighted(1)
 	a.network.on = map[string]bool{}
 	a.network.applied = map[string]*appliedVPC{}
@@ -212,6 +218,7 @@ func Open(ctx context.Context, c Config) (_ *Agent, err error) {
 	a.work.Go(func() { a.followMachines(background) })
 	a.work.Go(func() { a.followNetwork(background) })
 	a.work.Go(func() { a.sweepPeriodically(background) })
+	a.work.Go(func() { a.watchMirrors(background) })
 	return a, nil
 }
 
@@ -228,10 +235,15 @@ func (a *Agent) Close() error {
 // a.work.
 func (a *Agent) end() {
 	a.stop()
+	a.copies.serving.Lock()
+	defer a.copies.serving.Unlock()
 	a.queue.wait()
 	a.work.Wait()
 	if a.network.locations != nil {
 		a.network.locations.Close()
+	}
+	for id := range a.copies.all() {
+		a.closeMirror(id)
 	}
 }
 
@@ -298,6 +310,10 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 			a.queue.addNow(id)
 		} else if id, ok := compute.VolumeWorkOn(a.cfg.Host, p.Key); ok {
 			addVolume(a.queue.addNow, id)
+		} else if _, ok := compute.LeftOn(a.cfg.Host, p.Key); ok {
+			a.queue.addNow(leftVolumes)
+		} else if compute.IsHost(p.Key) {
+			a.queue.addNow(allCopies)
 		} else if compute.IsFastRestore(p.Key) {
 			a.queue.addNow(fastRestores)
 		} else if id, ok := compute.ImageOf(p.Key); ok {
@@ -323,6 +339,7 @@ func (a *Agent) enqueueAll(ctx context.Context, add func(id string)) error {
 		return err
 	}
 	add(fastRestores)
+	add(leftVolumes)
 	for _, id := range volumes {
 		addVolume(add, id)
 	}

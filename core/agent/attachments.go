@@ -54,6 +54,9 @@ func (a *Agent) attach(ctx context.Context, i *compute.Instance, d compute.Disk,
 	if have[serialOf(d.Volume)] == nil {
 		err = a.withVolume(ctx, i.Account, d.Volume, func(s *stack) error { return a.hv.AttachDisk(ctx, i.ID, s.disk(0)) })
 	}
+	if errors.Is(err, errElsewhere) { // its arrival causes another call
+		return nil
+	}
 	if compute.Problem(err) != "" {
 		a.log.Error("a volume cannot be attached", "volume", d.Volume, "instance", i.ID, "err", err)
 	} else if err != nil {
@@ -140,7 +143,7 @@ func (a *Agent) releaseVolumes(ctx context.Context, i *compute.Instance) error {
 			keep, err = a.cfg.Compute.Outlives(ctx, v)
 		}
 		switch {
-		case err != nil:
+		case err != nil, v.Host != a.cfg.Host:
 		case !keep:
 			err = a.removeVolume(ctx, d.Volume)
 		default:

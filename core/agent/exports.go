@@ -18,7 +18,8 @@ import (
 // maxSocketPath is the limit of Linux for the path of a socket, in bytes.
 const maxSocketPath = 107
 
-// exportSnapshots serves the snapshots of the volumes that are being filled, by the ids of those, until ctx is done.
+// exportSnapshots serves the snapshots of the volumes that are being filled, by the ids of those, and the files of
+// mirrored volumes, by their paths, until ctx is done.
 func (a *Agent) exportSnapshots(ctx context.Context) error {
 	if !a.cfg.Disks {
 		return nil
@@ -63,7 +64,10 @@ func (a *Agent) exportSnapshots(ctx context.Context) error {
 }
 
 func (a *Agent) openExport(ctx context.Context, volume string) (nbd.Export, error) {
-	v, err := a.cfg.Compute.VolumeWithWork(ctx, a.cfg.Host, volume)
+	if filepath.IsAbs(volume) {
+		return a.openLayer(ctx, volume)
+	}
+	v, err := a.exported(ctx, volume)
 	if err != nil {
 		return nil, err
 	}

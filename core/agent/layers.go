@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"errors"
@@ -15,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
+	"github.com/aureole-cloud/aureole/storage/replica"
 )
 
 // A volume is a stack of qcow2 files: VOLUME.qcow2, which is layer 0, and VOLUME.N.qcow2 above it. The files that exist
@@ -67,6 +69,10 @@ type stack struct {
 	unused  []string // the paths of layers below Bottom, which may be gone
 	backing *hypervisor.Backing
 	key     hypervisor.Key
+
+	// Of a mirrored volume: the socket through which its files are opened, and what changes them.
+	through string
+	mirror  *replica.Set
 }
 
 // layersOf finds the layers of a volume.
@@ -100,6 +106,11 @@ func (a *Agent) stackOf(ctx context.Context, v *compute.Volume) (*stack, error) 
 	s, err := a.layersOf(v)
 	if err != nil {
 		return nil, err
+	}
+	if v.Mirrored {
+		if s.through = a.socket; a.socket == "" {
+			return nil, errNoSocket
+		}
 	}
 	if v.Key.Encrypted() {
 		key, err := a.cfg.Compute.OpenKey(ctx, &v.Key)
@@ -136,7 +147,8 @@ func (a *Agent) backingOf(ctx context.Context, v *compute.Volume) (*hypervisor.B
 
 // disk returns the disk that is left without the top skip layers.
 func (s *stack) disk(skip int) *hypervisor.Disk {
-	d := &hypervisor.Disk{Serial: serialOf(s.ID), Path: s.paths[skip], Layers: s.paths[skip+1:], Format: hypervisor.QCOW2, Backing: s.backing, Key: s.key}
+	d := &hypervisor.Disk{Serial: serialOf(s.ID), Path: s.paths[skip], Layers: s.paths[skip+1:], Format: hypervisor.QCOW2, Backing: s.backing, Key: s.key,
+		Through: s.through}
 	if s.MultiAttach {
 		d.Format, d.Shareable = hypervisor.Raw, true
 	}
@@ -172,7 +184,7 @@ func (a *Agent) addLayer(ctx context.Context, s *stack, n uint32) error {
 	if err := image.CreateLayer(ctx, d, size); err != nil {
 		return errors.Join(err, removeFile(d.Path))
 	}
-	return renameDurably(d.Path, s.paths[0])
+	return s.putLayer(ctx, d.Path, s.paths[0])
 }
 
 // openFiles returns the files of a volume that the machine of an instance has open, from the top down.
@@ -193,6 +205,11 @@ func (a *Agent) inUse(ctx context.Context, s *stack, skip int) (bool, error) {
 	open, err := a.openFiles(ctx, s.Instance, s.ID)
 	if err != nil || len(open) == 0 {
 		return false, err
+	}
+	if s.Turn > 0 { // a machine that a migration has paused does not own its disks
+		if m, err := a.hv.Get(ctx, s.Instance); err != nil || m.State == hypervisor.StatePaused {
+			return true, cmp.Or(err, fmt.Errorf("%s is paused", s.Instance))
+		}
 	}
 	top := slices.Index(s.paths, open[0])
 	if top < 0 {

@@ -16,6 +16,9 @@ import (
 // settle calls reconcile. If it fails for a pending instance, the owner sees the reason as the StateReason.
 func (a *Agent) settle(ctx context.Context, id string) error {
 	err := a.reconcile(ctx, id)
+	if errors.Is(err, errElsewhere) && !validID(id) { // the work has left with the volume
+		return nil
+	}
 	if err == nil || ctx.Err() != nil || !validID(id) {
 		return err
 	}
@@ -31,6 +34,15 @@ func (a *Agent) settle(ctx context.Context, id string) error {
 func (a *Agent) reconcile(ctx context.Context, id string) error {
 	if id == fastRestores {
 		return a.queue.idle(id, func() error { return a.copySnapshots(ctx) })
+	}
+	if id == allCopies {
+		return a.enqueueCopies(ctx)
+	}
+	if id == leftVolumes {
+		return a.removeLeft(ctx)
+	}
+	if volume, ok := strings.CutSuffix(id, copySuffix); ok {
+		return a.queue.idle(id, func() error { return a.reconcileCopy(ctx, volume) })
 	}
 	if isImage(id) {
 		return a.queue.idle(id, func() error { return a.reconcileImage(ctx, id) })
@@ -272,6 +284,9 @@ func (a *Agent) terminate(ctx context.Context, i *compute.Instance, m *hyperviso
 
 // clear removes everything of an instance from the host except its volumes.
 func (a *Agent) clear(ctx context.Context, id string, m *hypervisor.Machine) error {
+	if _, err := a.dropArrived(ctx, id); err != nil {
+		return err
+	}
 	if on(m) {
 		if err := a.hv.Destroy(ctx, id); err != nil {
 			return err
@@ -309,6 +324,8 @@ func userMessage(err error) string {
 		return compute.Problem(err)
 	case errors.Is(err, hypervisor.ErrNoCapacity):
 		return "The host has no room for the virtual machine"
+	case errors.Is(err, errElsewhere):
+		return "A volume is on its way from another host"
 	case errors.Is(err, errImage):
 		return "The image cannot be read"
 	case errors.Is(err, hypervisor.ErrInvalid):

@@ -67,7 +67,7 @@ func (a *Agent) prepareFreeze(ctx context.Context, v *compute.Volume) (*hypervis
 	if used, err := a.inUse(ctx, s, 1); err != nil || !used {
 		return nil, err
 	}
-	return s.disk(0), syncPath(s.paths[1]) // or the guest would wait for all of that during the freeze
+	return s.disk(0), s.syncLayer(ctx, s.paths[1]) // or the guest would wait for all of that during the freeze
 }
 
 // freezeOff freezes the volumes of an instance whose machine is off, as far as snapshots wait for that.
@@ -110,7 +110,7 @@ func (a *Agent) restartForImage(ctx context.Context, i *compute.Instance, m *hyp
 // fills the volume.
 func (a *Agent) upload(ctx context.Context, id string) error {
 	v, err := a.cfg.Compute.VolumeWithWork(ctx, a.cfg.Host, id)
-	if err != nil || v == nil || v.Unfrozen() != nil || len(v.Pending) == 0 && v.Deleting {
+	if err != nil || v == nil || v.Unfrozen() != nil || len(v.Pending) == 0 && (v.Deleting || v.Moving) {
 		return err
 	}
 	if len(v.Pending) == 0 && !v.Unmerged {
@@ -161,7 +161,7 @@ func (a *Agent) store(ctx context.Context, s *stack, f compute.Freeze) error {
 			layers = s.from(s.Last.Layer) - s.from(f.Layer)
 		}
 		if b.List, err = image.Blocks(ctx, d, chunk.Size, layers); err == nil {
-			b.Disk, err = image.Open(ctx, d)
+			b.Disk, err = s.openFrozen(ctx, d)
 		}
 		return b, err
 	})
@@ -192,7 +192,7 @@ func (a *Agent) merge(ctx context.Context, v *compute.Volume) (*stack, error) {
 			continue
 		}
 		for _, path := range s.unused {
-			if err := removeFile(path); err != nil {
+			if err := s.removeLayer(ctx, path); err != nil {
 				return nil, err
 			}
 		}
@@ -209,10 +209,10 @@ func (a *Agent) merge(ctx context.Context, v *compute.Volume) (*stack, error) {
 			err = image.MergeLayer(ctx, s.disk(0))
 		}
 		if err == nil {
-			err = syncPath(s.paths[at+1])
+			err = s.syncLayer(ctx, s.paths[at+1])
 		}
 		if err == nil { // durably: a layer that came back after the next one was merged would hide newer blocks
-			err = errors.Join(removeFile(s.paths[at]), syncPath(a.volumesDir()))
+			err = errors.Join(s.removeLayer(ctx, s.paths[at]), syncPath(a.volumesDir()))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("merge %s: %w", s.paths[at], err)

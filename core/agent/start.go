@@ -13,6 +13,13 @@ import (
 
 // start starts the machine of an instance and reports it as running. It skips the steps that an earlier try completed.
 func (a *Agent) start(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+	if i.State == compute.Pending {
+		if dropped, err := a.dropArrived(ctx, i.ID); err != nil {
+			return err
+		} else if dropped {
+			m = nil
+		}
+	}
 	if m != nil && (m.State == hypervisor.StateRunning || m.State == hypervisor.StateShuttingDown) {
 		if err := a.dropMemory(i.ID); err != nil { // an administrator may have resumed it
 			return err

@@ -24,6 +24,7 @@ var errLost = errs.New(errs.Invalid, "", "The host has lost the files of the vol
 func addVolume(add func(key string), id string) {
 	add(id)
 	add(id + uploadSuffix)
+	add(id + copySuffix)
 }
 
 const uploadSuffix = "/upload"
@@ -68,7 +69,7 @@ func (a *Agent) withVolume(ctx context.Context, account, id string, f func(*stac
 // openVolume reads a volume, makes its first layer if it never had one, and reports what has changed. The caller has its
 // lock.
 func (a *Agent) openVolume(ctx context.Context, account, id string) (*stack, error) {
-	v, err := a.cfg.Compute.Volume(ctx, account, id)
+	v, err := a.ownVolume(ctx, account, id)
 	if err != nil {
 		return nil, err
 	}
@@ -80,12 +81,18 @@ func (a *Agent) openVolume(ctx context.Context, account, id string) (*stack, err
 		if s, err = a.stackOf(ctx, v); err == nil {
 			err = a.makeVolume(ctx, s)
 		}
+		if err == nil && v.Mirrored {
+			s.mirror, err = a.mirrorOf(ctx, v)
+		}
 	}
 	switch problem := compute.Problem(err); {
 	case err == nil && (v.Creating || v.Error != "" || a.cfg.Disks && !v.Made):
 		err = a.cfg.Compute.VolumeMade(ctx, v, "")
 	case problem != "" && v.Error == "" && (v.Creating || errors.Is(err, errLost)):
 		a.log.Error("a volume cannot be used", "volume", id, "err", err)
+		if v.Protected() { // the mirror takes over, and sends it back
+			err = errElsewhere
+		}
 		err = cmp.Or(a.cfg.Compute.VolumeMade(ctx, v, problem), err)
 	}
 	return s, err
@@ -106,7 +113,7 @@ func (a *Agent) makeVolume(ctx context.Context, s *stack) error {
 	if s.Overlay || s.Filling || from.Snapshot == "" {
 		from = nil
 	}
-	d.Path += half
+	d.Path, d.Through = path+half, "" // a mirror begins once the volume is made
 	if err := a.createFile(ctx, d, s.SizeGiB, from); err != nil {
 		return errors.Join(fmt.Errorf("make %s: %w", s.ID, err), removeFile(d.Path))
 	}
@@ -167,6 +174,11 @@ func (a *Agent) removeVolume(ctx context.Context, id string) error {
 		return err
 	}
 	defer release()
+	return a.removeLayers(id)
+}
+
+func (a *Agent) removeLayers(id string) error {
+	a.closeMirror(id)
 	names, err := a.filesOf(id)
 	for _, name := range names {
 		err = errors.Join(err, removeFile(filepath.Join(a.volumesDir(), name)))
@@ -180,11 +192,14 @@ func (a *Agent) sweepVolumes(ctx context.Context, files []os.DirEntry, volumes m
 	for _, e := range files {
 		if id, _, _ := strings.Cut(e.Name(), "."); volumes[id] == nil && isVolume(id) {
 			a.log.Info("the file of a volume that is no more is removed", "file", e.Name())
-			err = errors.Join(err, removeFile(filepath.Join(a.volumesDir(), e.Name())))
+			err = errors.Join(err, a.removeUnless(ctx, id, func() (bool, error) { // it may be arriving by now
+				now, err := a.cfg.Compute.VolumesOn(ctx, a.cfg.Host)
+				return now[id] != nil, err
+			}))
 		}
 	}
 	for _, v := range volumes {
-		if a.cfg.Disks && v.Made && !v.Deleting && (v.Error != "" || !exists(a.layerPath(v, v.Bottom)) || !exists(a.layerPath(v, v.Top))) {
+		if a.cfg.Disks && v.Host == a.cfg.Host && v.Made && !v.Deleting && (v.Error != "" || !exists(a.layerPath(v, v.Bottom)) || !exists(a.layerPath(v, v.Top))) {
 			err = errors.Join(err, a.checkFiles(ctx, v.Account, v.ID))
 		}
 	}
@@ -198,8 +213,8 @@ func (a *Agent) checkFiles(ctx context.Context, account, id string) error {
 		return err
 	}
 	defer release()
-	v, err := a.cfg.Compute.Volume(ctx, account, id)
-	if errs.KindOf(err) == errs.NotFound {
+	v, err := a.ownVolume(ctx, account, id)
+	if errs.KindOf(err) == errs.NotFound || errors.Is(err, errElsewhere) {
 		return nil
 	} else if err != nil {
 		return err

@@ -160,7 +160,7 @@ func (a *Agent) copyWarmDisk(ctx context.Context, i *compute.Instance) (string, 
 	}
 	dir := a.warmDirOf(img)
 	v, err := a.cfg.Compute.Volume(ctx, i.Account, i.Disks[0].Volume)
-	if err != nil || v.Key.Encrypted() || v.SizeGiB != root.SizeGiB || v.Layer > 0 || !exists(filepath.Join(dir, warmState)) {
+	if err != nil || v.Key.Encrypted() || v.Mirrored || v.Turn > 0 || v.SizeGiB != root.SizeGiB || v.Layer > 0 || !exists(filepath.Join(dir, warmState)) {
 		return "", err
 	}
 	from, err := os.Open(filepath.Join(dir, warmDisk))

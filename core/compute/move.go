@@ -57,8 +57,7 @@ func (s *Service) drain(ctx context.Context, h *HostUse) error {
 		}))
 	}
 	return errors.Join(err, s.transact(ctx, "compute.Drain", func(v kv.View, b *kv.Batch) error {
-		_, err := s.begin(v, b, "").drainVolumes(h.ID)
-		return err
+		return s.begin(v, b, "").drainVolumes(h.ID)
 	}))
 }
 

@@ -21,7 +21,8 @@ const (
 // reap removes the rows of instances that were terminated long enough ago, and the objects of images and snapshots
 // that nothing needs.
 func (s *Service) reap(ctx context.Context) error {
-	return errors.Join(s.forgetTerminated(ctx), s.forgetExports(ctx), s.emptyBin(ctx, time.Now()), s.deleteUnusedImages(ctx), s.freeChunks(ctx))
+	return errors.Join(s.forgetTerminated(ctx), s.forgetExports(ctx), s.emptyBin(ctx, time.Now()), s.deleteUnusedImages(ctx), s.freeChunks(ctx),
+		s.rescueVolumes(ctx))
 }
 
 func (s *Service) forgetTerminated(ctx context.Context) error {

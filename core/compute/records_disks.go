@@ -25,6 +25,13 @@ type Volume struct {
 	MultiAttach bool     `msg:"ma,omitempty"` // it is one raw file, which several machines can write
 	Others      []string `msg:"ot,omitempty"` // the further instances that it is attached to
 
+	// Its copy on another host; see volume_place.go.
+	Mirrored bool   `msg:"mi,omitempty"` // it is to have one at all times
+	Second   string `msg:"se,omitempty"` // the host of the copy
+	InSync   bool   `msg:"sy,omitempty"` // the copy has all that was written
+	Moving   bool   `msg:"mv,omitempty"` // the volume goes there, without an instance
+	Turn     uint32 `msg:"tu,omitempty"` // counts the changes of Host and Second
+
 	// What it began with: Base, From, or zeros.
 	Image    string  `msg:"im,omitempty"`
 	Snapshot string  `msg:"sn,omitempty"`
@@ -165,6 +172,7 @@ type Settings struct {
 	Key            string `msg:"k,omitempty"` // ARN of the key for that; empty means DefaultKey
 	BlockSnapshots string `msg:"s,omitempty"` // block-all-sharing, block-new-sharing, or empty
 	BlockImages    bool   `msg:"i,omitempty"` // images cannot be made public
+	Mirror         bool   `msg:"m,omitempty"` // new volumes are mirrored
 }
 
 // Rule is a retention rule of the Recycle Bin.

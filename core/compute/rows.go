@@ -39,6 +39,7 @@ const (
 	rowVolumeWork  = "compute.w" // <host>/<volume>: assignment of a volume that the host has work on
 	rowUnusedImage = "compute.x" // <image>: Image; deregistered, its objects are deleted once no instance needs them
 	rowFastRestore = "compute.y" // <account><snapshot><zone>: FastRestore
+	rowLeft        = "compute.z" // <host>/<volume>: the host has to remove its files
 )
 
 // accountLen is the length of account ids.

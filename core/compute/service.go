@@ -153,6 +153,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	s.coordinate(background, func(ctx context.Context) { s.follow(ctx, rowFree, s.freeChunks) })
 	s.coordinate(background, s.watchLeases)
 	s.coordinate(background, s.tendHosts)
+	s.coordinate(background, func(ctx context.Context) { s.follow(ctx, rowHost, s.rescueVolumes) })
 	return s, nil
 }
 

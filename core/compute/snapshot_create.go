@@ -108,6 +108,8 @@ func (c *change) freeze(p *Snapshot, f Freeze, tagged tags.Set) error {
 		return err
 	case !d.usable():
 		return incorrectVolume(d)
+	case d.Moving:
+		return errMoving(d)
 	case d.MultiAttach && d.Instance != "":
 		return unsupported("The Multi-Attach volume '%s' must be detached for a snapshot.", d.ID)
 	case d.Unfrozen() != nil:
@@ -122,6 +124,9 @@ func (c *change) freeze(p *Snapshot, f Freeze, tagged tags.Set) error {
 		}
 		if disk := i.disk(d.ID); i.Desired == Terminated && disk != nil && disk.Delete { // its files may be gone already
 			return errs.New(errs.Conflict, WrongState, "The volume '%s' is being deleted with instance '%s'", d.ID, i.ID).On(d.ID)
+		}
+		if i.MoveTo != "" || i.Host != d.Host {
+			return errMoving(d)
 		}
 		c.b.IfRevision(instanceRow(c.account, i.ID), rev)
 	}

@@ -80,8 +80,9 @@ func (c *change) putVolume(d *Volume, rev kv.Index) {
 	row := volumeRow(d.Account, d.ID)
 	c.b.IfRevision(row, rev)
 	c.b.Put(row, schema.Encode(d))
+	c.tellFormerHosts(d, d.Host, d.Second)
 	switch {
-	case d.Copying() || d.Deleting || d.Modifying() || d.Unmerged || d.Filling:
+	case d.Mirrored || d.Second != "", d.Copying() || d.Deleting || d.Modifying() || d.Unmerged || d.Filling:
 		c.b.Put(volumeWorkRow(d.Host, d.ID), schema.Encode(&assignment{Account: d.Account}))
 	case rev != 0:
 		c.b.Delete(volumeWorkRow(d.Host, d.ID))
@@ -93,6 +94,7 @@ func (c *change) dropVolume(d *Volume, rev kv.Index) {
 	c.b.IfRevision(volumeRow(d.Account, d.ID), rev)
 	c.b.Delete(volumeRow(d.Account, d.ID))
 	c.b.Delete(volumeWorkRow(d.Host, d.ID))
+	c.tellFormerHosts(d)
 	tags.Delete(c.b, d.Account, d.ID)
 	c.add(string(volumesRow(d.Account)), -1, 0)
 	if d.From.Snapshot != "" {

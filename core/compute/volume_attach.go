@@ -74,7 +74,7 @@ func (s *Service) AttachVolume(ctx context.Context, who iam.Principal, id, insta
 			}
 			i.Disks = slices.Insert(i.Disks, at, disk)
 			d.setInstances(append(d.Instances(), i.ID))
-			return s.mayDecrypt(ctx, who, &d.Key)
+			return cmp.Or(s.mayDecrypt(ctx, who, &d.Key), c.moveToInstance(d, i))
 		})
 	})
 	return disk, err
@@ -106,8 +106,6 @@ func (i *Instance) checkAttach(d *Volume, device string) error {
 		return errs.New(errs.Limit, AttachmentLimit, "A volume is attached to at most %d instances.", maxAttachments)
 	case d.Zone != i.Zone:
 		return errs.New(errs.Invalid, ZoneMismatch, "The volume '%s' is not in the same availability zone as instance '%s'", d.ID, i.ID).On(d.ID)
-	case d.Host != i.Host:
-		return unsupported("The volume '%s' is on another host than the instance '%s', and moving volumes is not built.", d.ID, i.ID)
 	case slices.ContainsFunc(i.Disks, func(have Disk) bool { return shortName(have.Device) == shortName(device) }):
 		return invalidValue("Invalid value '%s' for unixDevice. Attachment point %s is already in use", device, device)
 	case len(i.Disks) >= maxDisks:

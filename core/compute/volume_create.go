@@ -56,7 +56,7 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 		if d.Host, err = c.volumeHost(in.Zone); err != nil {
 			return err
 		}
-		if err := cmp.Or(d.checkMultiAttach(), c.restoreFast(d)); err != nil {
+		if err := cmp.Or(d.checkMultiAttach(), c.restoreFast(d), c.chooseMirrored(d, in.Tags)); err != nil {
 			return err
 		}
 		c.addVolume(d, in.Tags)
@@ -71,7 +71,11 @@ func (c *change) volumeHost(zone string) (string, error) {
 	if err := c.loadHosts(); err != nil {
 		return "", err
 	}
-	n := slices.IndexFunc(c.hosts, func(h schedule.Host) bool { return h.Up && slices.Contains(h.Zones, zone) })
+	fits := func(h schedule.Host) bool { return h.Up && !h.Silent && !h.Draining && slices.Contains(h.Zones, zone) }
+	n := slices.IndexFunc(c.hosts, func(h schedule.Host) bool { return fits(h) && !h.Cordoned })
+	if n < 0 {
+		n = slices.IndexFunc(c.hosts, fits)
+	}
 	if n < 0 {
 		return "", errs.New(errs.Unavailable, NoVolumeCapacity, "No host of the zone %s is up.", zone)
 	}
@@ -154,7 +158,7 @@ func (c *change) addDisks(ctx context.Context, who iam.Principal, i *Instance, i
 		}
 		d.Host, d.Zone, d.Instance = i.Host, i.Zone, i.ID
 		d.Overlay = d.From.Snapshot != "" && !d.From.Key.Encrypted() && img.has(r.Snapshot)
-		if err := c.restoreFast(d); err != nil {
+		if err := cmp.Or(c.restoreFast(d), c.chooseMirrored(d, tagged)); err != nil {
 			return err
 		}
 		c.addVolume(d, tagged)

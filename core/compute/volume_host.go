@@ -56,12 +56,12 @@ func volumeWithWork(r reader, host, id string) (*Volume, kv.Index, error) {
 	return getVolume(r, bound.Account, id)
 }
 
-// VolumesOn returns the volumes whose files are on a host, by id.
+// VolumesOn returns the volumes whose files or copies are on a host, by id.
 func (s *Service) VolumesOn(ctx context.Context, host string) (map[string]*Volume, error) {
 	all := map[string]*Volume{}
 	err := s.view(ctx, func(v kv.View) error {
 		return scan(v, rowVolume, func(_ []byte, d *Volume) error {
-			if d.Host == host {
+			if d.Host == host || d.Second == host {
 				all[d.ID] = d
 			}
 			return nil
@@ -91,10 +91,27 @@ func (s *Service) reportVolumes(ctx context.Context, account string, list []stri
 	})
 }
 
+// reportVolume changes a volume, unless it is gone or has left the host that has seen it.
+func (s *Service) reportVolume(ctx context.Context, seen *Volume, f func(*change, *Volume) error) error {
+	return s.reportVolumes(ctx, seen.Account, []string{seen.ID}, func(c *change, d *Volume) error {
+		if d.Host != seen.Host {
+			return nil
+		}
+		return f(c, d)
+	})
+}
+
 // VolumeMade records that a volume has its files, or, with a problem, that it has none and will get none. seen.Filling says
-// whether a new volume has yet to be filled.
+// whether a new volume has yet to be filled. A mirror takes the place of files that are lost.
 func (s *Service) VolumeMade(ctx context.Context, seen *Volume, problem string) error {
-	return s.reportVolumes(ctx, seen.Account, []string{seen.ID}, func(_ *change, d *Volume) error {
+	return s.reportVolume(ctx, seen, func(_ *change, d *Volume) error {
+		if problem != "" && d.Protected() && d.Turn == seen.Turn {
+			d.promote(true)
+			return nil
+		}
+		if problem != "" && d.Turn != seen.Turn && !d.Creating { // it may have been away and come back
+			return nil
+		}
 		if d.Creating {
 			d.Filling = seen.Filling && problem == ""
 		}
@@ -108,7 +125,7 @@ func (s *Service) VolumeFilling(ctx context.Context, seen *Volume, percent int, 
 	if d, err := s.Volume(ctx, seen.Account, seen.ID); err != nil || percent <= d.Filled && (problem == "" || problem == d.Stalled) {
 		return err // a commit would make the host try again at once
 	}
-	return s.reportVolumes(ctx, seen.Account, []string{seen.ID}, func(_ *change, d *Volume) error {
+	return s.reportVolume(ctx, seen, func(_ *change, d *Volume) error {
 		if d.Filling {
 			d.Filled, d.Stalled = max(d.Filled, percent), cmp.Or(problem, d.Stalled)
 		}
@@ -118,7 +135,7 @@ func (s *Service) VolumeFilling(ctx context.Context, seen *Volume, percent int, 
 
 // VolumeFilled records that a volume needs neither its snapshot any more nor the layers below bottom.
 func (s *Service) VolumeFilled(ctx context.Context, seen *Volume, top, bottom uint32) error {
-	return s.reportVolumes(ctx, seen.Account, []string{seen.ID}, func(c *change, d *Volume) error {
+	return s.reportVolume(ctx, seen, func(c *change, d *Volume) error {
 		d.Filling, d.Stalled, d.Top, d.Bottom, d.Unmerged = false, "", top, bottom, true
 		c.putOnce([]byte(rowFree), nil)
 		return nil
@@ -127,7 +144,7 @@ func (s *Service) VolumeFilled(ctx context.Context, seen *Volume, top, bottom ui
 
 // NextLayer returns the number for a new layer of a volume that belongs to no snapshot, or 0 if a snapshot is about to add one.
 func (s *Service) NextLayer(ctx context.Context, seen *Volume) (n uint32, err error) {
-	err = s.reportVolumes(ctx, seen.Account, []string{seen.ID}, func(_ *change, d *Volume) error {
+	err = s.reportVolume(ctx, seen, func(_ *change, d *Volume) error {
 		if n = 0; d.Unfrozen() == nil {
 			d.Layer++
 			n = d.Layer
@@ -139,7 +156,7 @@ func (s *Service) NextLayer(ctx context.Context, seen *Volume) (n uint32, err er
 
 // VolumeModified records that the modification in seen is in force.
 func (s *Service) VolumeModified(ctx context.Context, seen *Volume) error {
-	return s.reportVolumes(ctx, seen.Account, []string{seen.ID}, func(c *change, d *Volume) error {
+	return s.reportVolume(ctx, seen, func(c *change, d *Volume) error {
 		if d.Change.Number == seen.Change.Number {
 			d.Change.Ended = millis(c.now)
 		}
@@ -181,7 +198,7 @@ func (s *Service) VolumesFrozen(ctx context.Context, account string, layers map[
 
 // VolumeMerged records that the frozen layers which seen had are gone.
 func (s *Service) VolumeMerged(ctx context.Context, seen *Volume) error {
-	return s.reportVolumes(ctx, seen.Account, []string{seen.ID}, func(_ *change, d *Volume) error {
+	return s.reportVolume(ctx, seen, func(_ *change, d *Volume) error {
 		d.Unmerged = d.Unmerged && d.Layer != seen.Layer
 		return nil
 	})

@@ -1782,8 +1782,8 @@ func (z *SealedKey) Msgsize() (s int) {
 func (z *Settings) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(4)
-	var zb0001Mask uint8 /* 4 bits */
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
 	_ = zb0001Mask
 	if z.Encrypt == false {
 		zb0001Len--
@@ -1800,6 +1800,10 @@ func (z *Settings) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.BlockImages == false {
 		zb0001Len--
 		zb0001Mask |= 0x8
+	}
+	if z.Mirror == false {
+		zb0001Len--
+		zb0001Mask |= 0x10
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1825,6 +1829,11 @@ func (z *Settings) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "i"
 			o = append(o, 0xa1, 0x69)
 			o = msgp.AppendBool(o, z.BlockImages)
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "m"
+			o = append(o, 0xa1, 0x6d)
+			o = msgp.AppendBool(o, z.Mirror)
 		}
 	}
 	return
@@ -1876,6 +1885,12 @@ func (z *Settings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "BlockImages")
 				return
 			}
+		case "m":
+			z.Mirror, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Mirror")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1890,7 +1905,7 @@ func (z *Settings) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Settings) Msgsize() (s int) {
-	s = 1 + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Key) + 2 + msgp.StringPrefixSize + len(z.BlockSnapshots) + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.BoolSize + 2 + msgp.StringPrefixSize + len(z.Key) + 2 + msgp.StringPrefixSize + len(z.BlockSnapshots) + 2 + msgp.BoolSize + 2 + msgp.BoolSize
 	return
 }
 
@@ -2535,8 +2550,8 @@ func (z Tier) Msgsize() (s int) {
 func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(38)
-	var zb0001Mask uint64 /* 38 bits */
+	zb0001Len := uint32(43)
+	var zb0001Mask uint64 /* 43 bits */
 	_ = zb0001Mask
 	if z.IOPS == 0 {
 		zb0001Len--
@@ -2570,77 +2585,97 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.Image == "" {
+	if z.Mirrored == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.Snapshot == "" {
+	if z.Second == "" {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.Overlay == false {
+	if z.InSync == false {
+		zb0001Len--
+		zb0001Mask |= 0x40000
+	}
+	if z.Moving == false {
+		zb0001Len--
+		zb0001Mask |= 0x80000
+	}
+	if z.Turn == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100000
 	}
-	if z.Fast == false {
+	if z.Image == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000
 	}
-	if z.Filling == false {
+	if z.Snapshot == "" {
 		zb0001Len--
 		zb0001Mask |= 0x400000
 	}
-	if z.Rate == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x800000
-	}
-	if z.Filled == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x1000000
-	}
-	if z.Stalled == "" {
+	if z.Overlay == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Creating == false {
+	if z.Fast == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
-	if z.Made == false {
+	if z.Filling == false {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Error == "" {
+	if z.Rate == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
-	if z.Deleting == false {
+	if z.Filled == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000000
 	}
-	if z.Recycled == false {
+	if z.Stalled == "" {
 		zb0001Len--
 		zb0001Mask |= 0x40000000
 	}
-	if z.Layer == 0 {
+	if z.Creating == false {
+		zb0001Len--
+		zb0001Mask |= 0x80000000
+	}
+	if z.Made == false {
 		zb0001Len--
 		zb0001Mask |= 0x100000000
 	}
-	if z.Top == 0 {
+	if z.Error == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200000000
 	}
-	if z.Bottom == 0 {
+	if z.Deleting == false {
 		zb0001Len--
 		zb0001Mask |= 0x400000000
 	}
-	if z.Pending == nil {
+	if z.Recycled == false {
 		zb0001Len--
 		zb0001Mask |= 0x800000000
 	}
-	if z.Unmerged == false {
+	if z.Layer == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000000000
+	}
+	if z.Top == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4000000000
+	}
+	if z.Bottom == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000000000
+	}
+	if z.Pending == nil {
+		zb0001Len--
+		zb0001Mask |= 0x10000000000
+	}
+	if z.Unmerged == false {
+		zb0001Len--
+		zb0001Mask |= 0x40000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2719,11 +2754,36 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			}
 		}
 		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+			// string "mi"
+			o = append(o, 0xa2, 0x6d, 0x69)
+			o = msgp.AppendBool(o, z.Mirrored)
+		}
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+			// string "se"
+			o = append(o, 0xa2, 0x73, 0x65)
+			o = msgp.AppendString(o, z.Second)
+		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "sy"
+			o = append(o, 0xa2, 0x73, 0x79)
+			o = msgp.AppendBool(o, z.InSync)
+		}
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
+			// string "mv"
+			o = append(o, 0xa2, 0x6d, 0x76)
+			o = msgp.AppendBool(o, z.Moving)
+		}
+		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+			// string "tu"
+			o = append(o, 0xa2, 0x74, 0x75)
+			o = msgp.AppendUint32(o, z.Turn)
+		}
+		if (zb0001Mask & 0x200000) == 0 { // if not omitted
 			// string "im"
 			o = append(o, 0xa2, 0x69, 0x6d)
 			o = msgp.AppendString(o, z.Image)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000) == 0 { // if not omitted
 			// string "sn"
 			o = append(o, 0xa2, 0x73, 0x6e)
 			o = msgp.AppendString(o, z.Snapshot)
@@ -2742,57 +2802,57 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "From")
 			return
 		}
-		if (zb0001Mask & 0x100000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
 			// string "ov"
 			o = append(o, 0xa2, 0x6f, 0x76)
 			o = msgp.AppendBool(o, z.Overlay)
 		}
-		if (zb0001Mask & 0x200000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
 			o = msgp.AppendBool(o, z.Fast)
 		}
-		if (zb0001Mask & 0x400000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "fi"
 			o = append(o, 0xa2, 0x66, 0x69)
 			o = msgp.AppendBool(o, z.Filling)
 		}
-		if (zb0001Mask & 0x800000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
 			o = msgp.AppendInt(o, z.Rate)
 		}
-		if (zb0001Mask & 0x1000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "fd"
 			o = append(o, 0xa2, 0x66, 0x64)
 			o = msgp.AppendInt(o, z.Filled)
 		}
-		if (zb0001Mask & 0x2000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
 			// string "sa"
 			o = append(o, 0xa2, 0x73, 0x61)
 			o = msgp.AppendString(o, z.Stalled)
 		}
-		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000000) == 0 { // if not omitted
 			// string "cg"
 			o = append(o, 0xa2, 0x63, 0x67)
 			o = msgp.AppendBool(o, z.Creating)
 		}
-		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
 			// string "md"
 			o = append(o, 0xa2, 0x6d, 0x64)
 			o = msgp.AppendBool(o, z.Made)
 		}
-		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
 			// string "er"
 			o = append(o, 0xa2, 0x65, 0x72)
 			o = msgp.AppendString(o, z.Error)
 		}
-		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
 			// string "dl"
 			o = append(o, 0xa2, 0x64, 0x6c)
 			o = msgp.AppendBool(o, z.Deleting)
 		}
-		if (zb0001Mask & 0x40000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
 			// string "rc"
 			o = append(o, 0xa2, 0x72, 0x63)
 			o = msgp.AppendBool(o, z.Recycled)
@@ -2804,22 +2864,22 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Change")
 			return
 		}
-		if (zb0001Mask & 0x100000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
 			// string "ly"
 			o = append(o, 0xa2, 0x6c, 0x79)
 			o = msgp.AppendUint32(o, z.Layer)
 		}
-		if (zb0001Mask & 0x200000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000000000) == 0 { // if not omitted
 			// string "tp"
 			o = append(o, 0xa2, 0x74, 0x70)
 			o = msgp.AppendUint32(o, z.Top)
 		}
-		if (zb0001Mask & 0x400000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000000000) == 0 { // if not omitted
 			// string "bo"
 			o = append(o, 0xa2, 0x62, 0x6f)
 			o = msgp.AppendUint32(o, z.Bottom)
 		}
-		if (zb0001Mask & 0x800000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "pe"
 			o = append(o, 0xa2, 0x70, 0x65)
 			o = msgp.AppendArrayHeader(o, uint32(len(z.Pending)))
@@ -2838,7 +2898,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			err = msgp.WrapError(err, "Last")
 			return
 		}
-		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "um"
 			o = append(o, 0xa2, 0x75, 0x6d)
 			o = msgp.AppendBool(o, z.Unmerged)
@@ -2981,6 +3041,36 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					err = msgp.WrapError(err, "Others", za0001)
 					return
 				}
+			}
+		case "mi":
+			z.Mirrored, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Mirrored")
+				return
+			}
+		case "se":
+			z.Second, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Second")
+				return
+			}
+		case "sy":
+			z.InSync, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "InSync")
+				return
+			}
+		case "mv":
+			z.Moving, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Moving")
+				return
+			}
+		case "tu":
+			z.Turn, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Turn")
+				return
 			}
 		case "im":
 			z.Image, bts, err = msgp.ReadStringBytes(bts)
@@ -3149,7 +3239,7 @@ func (z *Volume) Msgsize() (s int) {
 	for za0001 := range z.Others {
 		s += msgp.StringPrefixSize + len(z.Others[za0001])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Snapshot) + 3 + z.Base.Msgsize() + 3 + z.From.Msgsize() + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Stalled) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + z.Change.Msgsize() + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.ArrayHeaderSize
+	s += 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Second) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Snapshot) + 3 + z.Base.Msgsize() + 3 + z.From.Msgsize() + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.Stalled) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + z.Change.Msgsize() + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Pending {
 		s += z.Pending[za0002].Msgsize()
 	}

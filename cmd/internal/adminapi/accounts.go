@@ -12,6 +12,7 @@ type AccountBackend interface {
 	DeleteRoot(ctx context.Context, account string) error
 	ListAccounts(ctx context.Context) []Account
 	SetAccountClosed(ctx context.Context, id string, closed bool) error
+	SetAccountMirror(ctx context.Context, id string, on bool) error
 }
 
 // Account is an account.
@@ -62,4 +63,23 @@ func (c *Client) ListAccounts(ctx context.Context) (all []Account, err error) {
 // SetAccountClosed closes an account or opens it again.
 func (c *Client) SetAccountClosed(ctx context.Context, id string, closed bool) (a Account, err error) {
 	return a, c.call(ctx, http.MethodPut, "accounts/"+url.PathEscape(id)+"/closed", closed, &a)
+}
+
+// AccountMirror says whether the new volumes of an account are mirrored.
+type AccountMirror struct {
+	ID     string `json:"id"`
+	Mirror bool   `json:"mirror"`
+}
+
+func (h *handler) setAccountMirror(r *http.Request) (any, error) {
+	a := AccountMirror{ID: r.PathValue("id")}
+	if err := readJSON(r, &a.Mirror); err != nil {
+		return nil, err
+	}
+	return a, h.Backend.SetAccountMirror(r.Context(), a.ID, a.Mirror)
+}
+
+// SetAccountMirror says whether the new volumes of an account are mirrored.
+func (c *Client) SetAccountMirror(ctx context.Context, id string, on bool) (a AccountMirror, err error) {
+	return a, c.call(ctx, http.MethodPut, "accounts/"+url.PathEscape(id)+"/mirror", on, &a)
 }

@@ -17,6 +17,7 @@
 //	POST   /admin/v1/accounts                  create an account, its root and an access key
 //	DELETE /admin/v1/accounts/{id}/root        delete the root of an account
 //	PUT    /admin/v1/accounts/{id}/closed      close an account (true) or open it again
+//	PUT    /admin/v1/accounts/{id}/mirror      mirror the new volumes of an account (true) or not
 //	GET    /admin/v1/keys                      list keys of the key service
 //	POST   /admin/v1/keys                      create a key
 //	POST   /admin/v1/keys/{verb}               rotate, disable or enable a key

@@ -80,6 +80,7 @@ func NewHandler(c Config) http.Handler {
 		"DELETE /admin/v1/accounts/{id}/root":     h.deleteRoot,
 		"GET /admin/v1/denials/{id}":              h.why,
 		"PUT /admin/v1/accounts/{id}/closed":      h.setAccountClosed,
+		"PUT /admin/v1/accounts/{id}/mirror":      h.setAccountMirror,
 		"PUT /admin/v1/images/{id}/warm":          h.warmImage,
 		"GET /admin/v1/keys":                      h.listKeys,
 		"POST /admin/v1/keys":                     h.createKey,

@@ -34,7 +34,7 @@ func (p *program) adminAccount() *cobra.Command {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.ListAccounts(ctx) })
 		},
 	}
-	c.AddCommand(create, list,
+	c.AddCommand(create, list, p.setAccountMirror(),
 		p.setAccountClosed("close", "Refuse all keys and sessions of an account; its resources stay", true),
 		p.setAccountClosed("reopen", "Open a closed account again", false))
 	return c
@@ -51,4 +51,20 @@ func (p *program) setAccountClosed(verb, short string, closed bool) *cobra.Comma
 			})
 		},
 	}
+}
+
+func (p *program) setAccountMirror() *cobra.Command {
+	var off bool
+	c := &cobra.Command{
+		Use:   "mirror ID",
+		Short: "Mirror the volumes that an account makes from now on to a second host",
+		Args:  args(1, "ID"),
+		RunE: func(c *cobra.Command, a []string) error {
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				return cl.SetAccountMirror(ctx, a[0], !off)
+			})
+		},
+	}
+	c.Flags().BoolVar(&off, "off", false, "mirror only those that ask for it by a tag")
+	return c
 }

@@ -221,6 +221,7 @@ func (s *Server) startDuties(n *cluster.Node) {
 	n.Handle(peer.Status, s.serveReport)
 	n.Handle(peer.Console, s.serveConsole)
 	n.Handle(peer.Display, s.serveScreenshot)
+	s.serveHosts(n.Node)
 	var ctx context.Context
 	ctx, s.member.stop = context.WithCancel(context.Background())
 	s.member.duties.Go(func() { s.store.Coordinate(ctx, s.coordinate) })

@@ -67,6 +67,10 @@ func (s *Server) describeHost(ctx context.Context, name string, h *compute.HostU
 		State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining, VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB,
 		UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes), Instances: []adminapi.HostInstance{},
 	}
+	if h.State == compute.HostUp { // it is not empty before it has removed the files of those that have left
+		left, lerr := s.compute.VolumesLeft(ctx, h.ID)
+		shown.Volumes, verr = shown.Volumes+len(left), errors.Join(verr, lerr)
+	}
 	recovery, rerr := s.compute.RecoveryHosts(ctx, instances)
 	for _, i := range instances {
 		shown.Instances = append(shown.Instances, adminapi.HostInstance{

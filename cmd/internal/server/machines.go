@@ -216,7 +216,7 @@ func (s *Server) openAgent(ctx context.Context, folder string) (_ *agent.Agent, 
 	}
 	switch s.cfg.Hypervisor {
 	case "libvirt":
-		c.Disks = true
+		c.Disks, c.Call = true, s.callHost
 		c.Net = s.openHostNetwork(ctx)
 	case "test": // instances of the test driver have no guests, so they use no memory and no processors
 		c.VCPUs, c.MemoryMiB = 1<<20, 1<<30
