@@ -1,0 +1,156 @@
+package hosts_test
+
+import (
+	"bufio"
+	"flag"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/service/ec2"
+)
+
+var moveKills = flag.Int("hosts.move-kills", 0, "how many further migrations TestMigration makes, each with a kill of a server")
+
+// counter is a session in which a guest writes each number to a block of its own on some volumes, and then sends it with 16 KiB of
+// text.
+type counter struct {
+	last, longest atomic.Int64 // the last number, and the longest wait for one
+	ended         chan struct{}
+	err           error
+}
+
+func (g *guest) count(t testing.TB, volumes ...*volume) *counter {
+	client := g.dial(t)
+	session, err := client.NewSession()
+	must(t, err)
+	out, err := session.StdoutPipe()
+	must(t, err)
+	script := `set -e; n=0; until [ -e /tmp/end ]; do n=$((n+1));`
+	for _, v := range volumes {
+		script += ` echo $n | dd bs=32k seek=$((128+n)) conv=sync oflag=direct status=none of=` + v.device() + ";"
+	}
+	must(t, session.Start(script+` printf '%16383d\n' $n; done`))
+	c := &counter{ended: make(chan struct{})}
+	go func() {
+		defer close(c.ended)
+		c.err = c.read(out)
+	}()
+	t.Cleanup(func() {
+		client.Close()
+		<-c.ended
+	})
+	return c
+}
+
+func (c *counter) read(out io.Reader) error {
+	lines := bufio.NewScanner(out)
+	for at := time.Now(); lines.Scan(); at = time.Now() {
+		if n := c.last.Add(1); lines.Text() != fmt.Sprintf("%16383d", n) {
+			return fmt.Errorf("line %d is %q", n, strings.TrimSpace(lines.Text()))
+		}
+		c.longest.Store(max(c.longest.Load(), int64(time.Since(at))))
+	}
+	return lines.Err()
+}
+
+func (c *counter) goesOn(t testing.TB) {
+	t.Helper()
+	from := c.last.Load()
+	eventually(t, "the session goes on", func() error {
+		select {
+		case <-c.ended:
+			t.Fatalf("the session has ended at %d: %v", c.last.Load(), c.err)
+		default:
+		}
+		if c.last.Load() < from+5 {
+			return fmt.Errorf("it stands at %d", c.last.Load())
+		}
+		return nil
+	})
+}
+
+// verify ends the session, and reads all numbers from the volumes.
+func (c *counter) verify(t testing.TB, g *guest, volumes ...*volume) {
+	t.Helper()
+	g.sh(t, "touch /tmp/end")
+	<-c.ended
+	must(t, c.err)
+	for _, v := range volumes {
+		g.sh(t, fmt.Sprintf(`seq %[1]d >/tmp/want; dd bs=32k skip=129 count=%[1]d iflag=direct status=none if=%s | tr -d '\0' | cmp - /tmp/want`, c.last.Load(), v.device()))
+		v.verify(t, g)
+	}
+}
+
+// A drain moves a guest that writes and sends, and a volume without an instance. Then both move while they are not in use.
+func TestMigration(t *testing.T) {
+	r, ctx := shared(t), t.Context()
+	g := r.launchOn(t, 0, nil)
+	plain, mirrored := g.newVolume(t, ec2.CreateVolumeInput{Encrypted: new(true)}), g.newVolume(t, ec2.CreateVolumeInput{TagSpecifications: mirrorTag("true")})
+	loose := g.newVolume(t, ec2.CreateVolumeInput{})
+	g.dial(t)
+	for n, v := range []*volume{plain, mirrored, loose} {
+		v.attach(t, g, "/dev/sd"+"fgh"[n:][:1])
+		v.write(t, g, 0)
+	}
+	loose.detach(t)
+	c := g.count(t, plain, mirrored)
+	c.goesOn(t)
+	random := rand.New(rand.NewPCG(1, 2))
+	took := time.Duration(0)
+	for round := range 1 + *moveKills {
+		from, began := r.hostOf(t, g.id), time.Now()
+		c.longest.Store(0)
+		r.cluster(t, "drain", "--instances-only", from.name)
+		if round > 0 {
+			victim := from
+			if round%2 == 0 {
+				victim = g.target(t, from)
+			}
+			time.Sleep(time.Duration(random.Float64() * float64(took)))
+			victim.kill(t)
+			victim.revive(t)
+		}
+		if from.awaitEmpty(t); round == 0 {
+			took = time.Since(began) * 2 / 3
+		}
+		c.goesOn(t)
+		t.Logf("%s was empty after %v; longest silence of the guest: %v", from.name, time.Since(began), time.Duration(c.longest.Load()))
+		r.cluster(t, "promote", from.name)
+	}
+	c.verify(t, g, plain, mirrored)
+
+	from := r.hostOf(t, g.id)
+	_, err := r.ec2.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{g.id}})
+	must(t, err)
+	g.await(t, "stopped")
+	r.cluster(t, "cordon", from.name)
+	_, err = r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{g.id}})
+	must(t, err)
+	if c.verify(t, g, plain, mirrored); r.hostOf(t, g.id) == from {
+		t.Fatal("the instance has started on a cordoned host")
+	}
+	loose.attach(t, g, "/dev/sdh")
+	loose.verify(t, g)
+	loose.awaitCopies(t, 1)
+	plain.awaitCopies(t, 1)
+	mirrored.awaitCopies(t, 2)
+}
+
+// target returns the host that a guest moves to, or has moved to.
+func (g *guest) target(t testing.TB, from *host) (to *host) {
+	eventually(t, "a move begins", func() error {
+		on, i := g.region.find(t, g.id)
+		for _, to = range g.region.hosts {
+			if to != from && (to == on || to.name == i.MovesTo) {
+				return nil
+			}
+		}
+		return fmt.Errorf("%+v", i)
+	})
+	return to
+}

@@ -1,0 +1,243 @@
+package hosts_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	"github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+)
+
+func mirrorTag(value string) []types.TagSpecification {
+	return []types.TagSpecification{{ResourceType: types.ResourceTypeVolume, Tags: []types.Tag{{Key: new("aureole:mirror"), Value: &value}}}}
+}
+
+// volume is a volume whose first 4 MiB are known by their checksum.
+type volume struct {
+	region  *region
+	id, sum string
+}
+
+func (g *guest) newVolume(t testing.TB, in ec2.CreateVolumeInput) *volume {
+	t.Helper()
+	if in.AvailabilityZone = &g.zone; in.SnapshotId == nil {
+		in.Size = aws.Int32(1)
+	}
+	out, err := g.region.ec2.CreateVolume(t.Context(), &in)
+	must(t, err)
+	v := &volume{region: g.region, id: *out.VolumeId}
+	awaitText(t, "available", v.state)
+	return v
+}
+
+func (v *volume) device() string {
+	return "/dev/disk/by-id/virtio-" + strings.ReplaceAll(v.id, "-", "")
+}
+
+func (v *volume) state(t testing.TB) string {
+	out, err := v.region.ec2.DescribeVolumes(t.Context(), &ec2.DescribeVolumesInput{VolumeIds: []string{v.id}})
+	if must(t, err); len(out.Volumes[0].Attachments) > 0 {
+		return string(out.Volumes[0].Attachments[0].State)
+	}
+	return string(out.Volumes[0].State)
+}
+
+func (v *volume) status(t testing.TB) string {
+	out, err := v.region.ec2.DescribeVolumeStatus(t.Context(), &ec2.DescribeVolumeStatusInput{VolumeIds: []string{v.id}})
+	must(t, err)
+	text := string(out.VolumeStatuses[0].VolumeStatus.Status)
+	for _, d := range out.VolumeStatuses[0].VolumeStatus.Details {
+		text += " " + *d.Status
+	}
+	return text
+}
+
+const inSync = "ok passed completed in-sync"
+
+func (v *volume) attach(t testing.TB, g *guest, device string) {
+	t.Helper()
+	_, err := v.region.ec2.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &v.id, InstanceId: &g.id, Device: &device})
+	must(t, err)
+	awaitText(t, "attached", v.state)
+}
+
+func (v *volume) detach(t testing.TB) {
+	t.Helper()
+	_, err := v.region.ec2.DetachVolume(t.Context(), &ec2.DetachVolumeInput{VolumeId: &v.id})
+	must(t, err)
+	awaitText(t, "available", v.state)
+}
+
+func (v *volume) sumAfter(t testing.TB, g *guest, command string) string {
+	t.Helper()
+	return g.sh(t, fmt.Sprintf("set -eo pipefail; d=%s; until [ -b $d ]; do sleep 0.2; done; %s; dd if=$d bs=1M count=4 iflag=direct status=none | md5sum", v.device(), command))
+}
+
+// write changes one MiB, past the cache of the guest and without a flush.
+func (v *volume) write(t testing.TB, g *guest, mib int) {
+	t.Helper()
+	v.sum = v.sumAfter(t, g, fmt.Sprint("dd if=/dev/urandom of=$d bs=1M count=1 oflag=direct status=none seek=", mib))
+}
+
+func (v *volume) verify(t testing.TB, g *guest) {
+	t.Helper()
+	if got := v.sumAfter(t, g, ":"); got != v.sum {
+		t.Fatalf("%s reads as %s, not %s", v.id, got, v.sum)
+	}
+}
+
+func (v *volume) snapshot(t testing.TB) *string {
+	t.Helper()
+	made, err := v.region.ec2.CreateSnapshot(t.Context(), &ec2.CreateSnapshotInput{VolumeId: &v.id})
+	must(t, err)
+	awaitText(t, "completed", func(t testing.TB) string {
+		out, err := v.region.ec2.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{*made.SnapshotId}})
+		must(t, err)
+		return string(out.Snapshots[0].State)
+	})
+	return made.SnapshotId
+}
+
+func (v *volume) grow(t testing.TB, gib int32) {
+	t.Helper()
+	_, err := v.region.ec2.ModifyVolume(t.Context(), &ec2.ModifyVolumeInput{VolumeId: &v.id, Size: &gib})
+	must(t, err)
+	awaitText(t, "completed", func(t testing.TB) string {
+		out, err := v.region.ec2.DescribeVolumesModifications(t.Context(), &ec2.DescribeVolumesModificationsInput{VolumeIds: []string{v.id}})
+		must(t, err)
+		return string(out.VolumesModifications[0].ModificationState)
+	})
+}
+
+func (v *volume) files(h *host) []string {
+	all, _ := filepath.Glob(filepath.Join(h.Data[0], "machines", "volumes", v.id+".*"))
+	return all
+}
+
+// awaitCopies waits until n hosts have the same files of a volume, with its layers merged, and the others have none.
+func (v *volume) awaitCopies(t testing.TB, n int) {
+	t.Helper()
+	eventually(t, "copies of "+v.id, func() error {
+		var all []string
+		for _, h := range v.region.hosts {
+			if files := v.files(h); len(files) > 0 {
+				all = append(all, h.run(t, "sh", "-c", `cd "$0"; md5sum $1.*; true`, filepath.Dir(files[0]), v.id))
+			}
+		}
+		if len(all) != n || all[0] != all[n-1] || strings.Count(all[0], "\n") > 1 {
+			return fmt.Errorf("%q", all)
+		}
+		return nil
+	})
+}
+
+// mirrorHost waits until a guest could be recovered, and returns where.
+func (g *guest) mirrorHost(t testing.TB) (second *host) {
+	t.Helper()
+	eventually(t, "mirrors of "+g.id, func() error {
+		_, i := g.region.find(t, g.id)
+		for _, second = range g.region.hosts {
+			if i.RecoversOn == second.name {
+				return nil
+			}
+		}
+		return fmt.Errorf("%+v", i)
+	})
+	return second
+}
+
+// Snapshots, merges, growth and filling change both copies alike, with a machine and without.
+func TestMirroredVolumes(t *testing.T) {
+	r := shared(t)
+	g := r.launchOn(t, 0, nil)
+	_, err := r.ec2.CreateVolume(t.Context(), &ec2.CreateVolumeInput{AvailabilityZone: &g.zone, Size: aws.Int32(1), TagSpecifications: mirrorTag("yes")})
+	wantRefusal(t, err, "InvalidParameterValue")
+	v := g.newVolume(t, ec2.CreateVolumeInput{Encrypted: new(true), TagSpecifications: mirrorTag("true")})
+	_, err = r.ec2.CreateTags(t.Context(), &ec2.CreateTagsInput{Resources: []string{v.id}, Tags: mirrorTag("false")[0].Tags})
+	wantRefusal(t, err, "chosen when a volume is made")
+	g.dial(t)
+	v.attach(t, g, "/dev/sdf")
+	awaitText(t, inSync, v.status)
+	for n := range 2 {
+		v.write(t, g, n)
+		v.snapshot(t)
+	}
+	v.grow(t, 2)
+	awaitText(t, "2147483648", func(t testing.TB) string { return g.sh(t, "blockdev --getsize64 "+v.device()) })
+	v.write(t, g, 2)
+	v.awaitCopies(t, 2)
+	v.detach(t)
+	v.grow(t, 3)
+	restored := g.newVolume(t, ec2.CreateVolumeInput{SnapshotId: v.snapshot(t), TagSpecifications: mirrorTag("true")})
+	restored.sum = v.sum
+	restored.attach(t, g, "/dev/sdg")
+	awaitText(t, inSync, restored.status)
+	restored.verify(t, g)
+	restored.awaitCopies(t, 2)
+	v.awaitCopies(t, 2)
+
+	// The mirror replaces files that are lost.
+	awaitText(t, inSync, v.status)
+	r.hosts[0].run(t, append([]string{"rm"}, v.files(r.hosts[0])...)...)
+	v.attach(t, g, "/dev/sdf")
+	v.verify(t, g)
+	v.awaitCopies(t, 2)
+}
+
+// A mirror that has missed a write does not take over, and catches up later.
+func TestStaleMirrorIsNotStarted(t *testing.T) {
+	r := shared(t)
+	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {
+		in.TagSpecifications = mirrorTag("true")
+		in.BlockDeviceMappings = []types.BlockDeviceMapping{{DeviceName: new("/dev/sdf"), Ebs: &types.EbsBlockDevice{VolumeSize: aws.Int32(1)}}}
+	})
+	v := &volume{region: r, id: *g.await(t, "running").BlockDeviceMappings[1].Ebs.VolumeId}
+	v.write(t, g, 0)
+	first, second := r.hosts[0], g.mirrorHost(t)
+	for _, h := range r.hosts[1:] {
+		if h != second { // it must not become the mirror
+			r.cluster(t, "drain", "--instances-only", h.name)
+		}
+	}
+	second.kill(t)
+	v.write(t, g, 1)
+	first.powerCut(t)
+	second.revive(t)
+	awaitText(t, "lost", func(t testing.TB) string { return r.status(t)[first.name].State })
+	time.Sleep(3 * time.Second) // for a recovery that must not come
+	if on, status := r.hostOf(t, g.id), v.status(t); on != first || !strings.HasSuffix(status, "stale") {
+		t.Fatalf("the instance is on %s, its volume is %s", on.name, status)
+	}
+	first.revive(t)
+	v.verify(t, g)
+	g.mirrorHost(t)
+	v.awaitCopies(t, 2)
+}
+
+// BenchmarkMirror has a guest write and read a volume with and without a mirror, one request at a time.
+func BenchmarkMirror(b *testing.B) {
+	g := shared(b).launchOn(b, 0, nil)
+	g.dial(b)
+	for mirrored, device := range map[string]string{"false": "/dev/sdf", "true": "/dev/sdg"} {
+		v := g.newVolume(b, ec2.CreateVolumeInput{TagSpecifications: mirrorTag(mirrored)})
+		v.attach(b, g, device)
+		v.write(b, g, 0)
+		awaitText(b, "ok", v.status)
+		for _, c := range []struct {
+			name, dd string
+			count    int
+		}{
+			{"1M-writes", "bs=1M if=/dev/zero oflag=direct conv=fsync of=", 256}, {"4K-writes", "bs=4k if=/dev/zero oflag=direct conv=fsync of=", 4000},
+			{"1M-reads", "bs=1M of=/dev/null iflag=direct if=", 256}, {"4K-reads", "bs=4k of=/dev/null iflag=direct if=", 8000},
+		} {
+			var began, idle, ended float64
+			_, err := fmt.Sscan(g.sh(b, fmt.Sprintf("cat /proc/uptime; dd status=none count=%d %s%s; cat /proc/uptime", c.count, c.dd, v.device())), &began, &idle, &ended)
+			must(b, err)
+			b.ReportMetric(float64(c.count)/(ended-began), c.name+"/s,mirror="+mirrored)
+		}
+	}
+}
