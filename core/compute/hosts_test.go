@@ -136,6 +136,7 @@ func TestMovesKeepTheBooks(t *testing.T) {
 		case 3:
 			err = report(i, compute.SeenStopped)
 		case 4:
+			c.copyRoot(t, i)
 			err = c.FinishMove(ctx, i)
 		case 5:
 			err = c.FailMove(ctx, i, "no")

@@ -1,0 +1,67 @@
+package compute_test
+
+import (
+	"testing"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/tags"
+)
+
+// copyRoot reports what a host does for the copy of an instance's root volume.
+func (c *cloud) copyRoot(t *testing.T, i *compute.Instance) *compute.Volume {
+	t.Helper()
+	v, err := c.Volume(t.Context(), i.Account, i.Disks[0].Volume)
+	noError(t, err)
+	v, err = c.PlaceVolume(t.Context(), v)
+	if noError(t, err); v.Second != "" {
+		noError(t, c.CopyInSync(t.Context(), v))
+	}
+	return v
+}
+
+// Either the host of a volume goes on alone or its mirror takes over, never both.
+func TestStaleOrPromoted(t *testing.T) {
+	c, ctx := openHosts(t, 3), t.Context()
+	account := c.who.AccountID
+	noError(t, c.ChangeSettings(ctx, account, func(s *compute.Settings) { s.Mirror = true }))
+	launch := func(tagged tags.Set) *compute.Volume {
+		in := c.input(1, 1)
+		in.VolumeTags = tagged
+		res, err := c.Run(ctx, c.who, in)
+		noError(t, err)
+		return c.copyRoot(t, res.Instances[0])
+	}
+	refused := func(what string, err error) {
+		if errs.ReasonOf(err) != compute.WrongState {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	if v := launch(tags.Set{{Key: compute.MirrorTag, Value: "false"}}); v.Second != "" {
+		t.Errorf("mirrored against its tag: %+v", v)
+	}
+
+	v := launch(nil)
+	noError(t, c.CopyStale(ctx, v))
+	noError(t, c.VolumeMade(ctx, v, "lost"))
+	if now := c.volumes(t)[v.ID]; now.Host != v.Host || now.State() != "error" {
+		t.Errorf("with a stale mirror: %+v", now.Volume)
+	}
+
+	v = launch(nil)
+	noError(t, c.VolumeMade(ctx, v, "lost"))
+	refused("the former host goes on alone", c.CopyStale(ctx, v))
+	refused("the former host says in sync", c.CopyInSync(ctx, v))
+	if now := c.volumes(t)[v.ID]; now.Host != v.Second || now.Protected() || now.Error != "" {
+		t.Errorf("with a mirror in sync: %+v", now.Volume)
+	}
+
+	v = launch(nil)
+	noError(t, c.DrainHost(ctx, v.Second, false))
+	_, err := c.PlaceVolume(ctx, v)
+	noError(t, err)
+	refused("in sync with the former mirror", c.CopyInSync(ctx, v))
+	if left, err := c.VolumesLeft(ctx, v.Second); err != nil || left[v.ID] == 0 {
+		t.Errorf("the former mirror is not told: %v, %v", left, err)
+	}
+}
