@@ -80,6 +80,11 @@ func (c *counter) verify(t testing.TB, g *guest, volumes ...*volume) {
 	g.sh(t, "touch /tmp/end")
 	<-c.ended
 	must(t, c.err)
+	c.onDisk(t, g, volumes...)
+}
+
+func (c *counter) onDisk(t testing.TB, g *guest, volumes ...*volume) {
+	t.Helper()
 	for _, v := range volumes {
 		g.sh(t, fmt.Sprintf(`seq %[1]d >/tmp/want; dd bs=32k skip=129 count=%[1]d iflag=direct status=none if=%s | tr -d '\0' | cmp - /tmp/want`, c.last.Load(), v.device()))
 		v.verify(t, g)
@@ -146,7 +151,7 @@ func (g *guest) target(t testing.TB, from *host) (to *host) {
 	eventually(t, "a move begins", func() error {
 		on, i := g.region.find(t, g.id)
 		for _, to = range g.region.hosts {
-			if to != from && (to == on || to.name == i.MovesTo) {
+			if to != from && (to == on || to.id == i.MovesTo) {
 				return nil
 			}
 		}

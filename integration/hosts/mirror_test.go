@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"flag"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
+
+var takeovers = flag.Int("hosts.takeovers", 3, "how many deaths TestStaleMirrorIsNotStarted ends with")
 
 func mirrorTag(value string) []types.TagSpecification {
 	return []types.TagSpecification{{ResourceType: types.ResourceTypeVolume, Tags: []types.Tag{{Key: new("aureole:mirror"), Value: &value}}}}
@@ -141,7 +144,7 @@ func (g *guest) mirrorHost(t testing.TB) (second *host) {
 	eventually(t, "mirrors of "+g.id, func() error {
 		_, i := g.region.find(t, g.id)
 		for _, second = range g.region.hosts {
-			if i.RecoversOn == second.name {
+			if i.RecoversOn == second.id {
 				return nil
 			}
 		}
@@ -188,7 +191,7 @@ func TestMirroredVolumes(t *testing.T) {
 	v.awaitCopies(t, 2)
 }
 
-// A mirror that has missed a write does not take over, and catches up later.
+// A mirror that has missed a write does not take over. Once it has caught up, it does, with all that was acknowledged.
 func TestStaleMirrorIsNotStarted(t *testing.T) {
 	r := shared(t)
 	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {
@@ -214,6 +217,19 @@ func TestStaleMirrorIsNotStarted(t *testing.T) {
 	}
 	first.revive(t)
 	v.verify(t, g)
+	for round := range *takeovers {
+		first, second = r.hostOf(t, g.id), g.mirrorHost(t)
+		g.sh(t, "rm -f /tmp/end; dd if=/dev/zero bs=1M seek=4 count=32 oflag=direct of="+v.device())
+		c := g.count(t, v)
+		c.goesOn(t)
+		began := time.Now()
+		[]func(testing.TB){first.partition, first.kill, first.powerCut}[round%3](t)
+		awaitText(t, second.name, func(t testing.TB) string { return r.hostOf(t, g.id).name })
+		g.await(t, "running")
+		t.Logf("running on %s after %v, with %d writes acknowledged", second.name, time.Since(began), c.last.Load())
+		c.onDisk(t, g, v)
+		first.revive(t)
+	}
 	g.mirrorHost(t)
 	v.awaitCopies(t, 2)
 }
