@@ -18,7 +18,7 @@ KILLS    ?= 60
 DAMAGES  ?= 3000
 
 .DEFAULT_GOAL := build
-.PHONY: run cluster faults build test short damage terraform automation roles warm kills setup bench lint fuzz clean
+.PHONY: mirrors run cluster faults build test short damage terraform automation roles warm kills setup bench lint fuzz clean
 
 # As root it also installs and starts what virtual machines need, and makes a machine image. AUREOLE_HYPERVISOR=off: S3 only.
 run: build ## build and serve, by default from ./data on 127.0.0.1:9000
@@ -43,6 +43,9 @@ test: setup ## everything: each fuzz target for some seconds, all tests with the
 
 short: ## the tests of the code alone, without other people's clients
 	$(GO) test -timeout 10m $$($(GO) list ./... | grep -v /integration/) ./integration/lint
+
+mirrors: ## mirrored volumes on three simulated hosts: snapshots, stale copies, takeovers, and kills during migrations
+	$(GO) test -tags mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.move-kills 6
 
 damage: ## hurt the files of a store and of a data folder at thousands of places: nothing may be lost without a word
 	$(GO) test -timeout 2h -v -run 'TestDamage$$' ./storage/kv/local -damage.places 200

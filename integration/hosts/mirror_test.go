@@ -1,9 +1,10 @@
+//go:build mirrors
+
 package hosts_test
 
 import (
 	"flag"
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -14,40 +15,6 @@ import (
 )
 
 var takeovers = flag.Int("hosts.takeovers", 3, "how many deaths TestStaleMirrorIsNotStarted ends with")
-
-func mirrorTag(value string) []types.TagSpecification {
-	return []types.TagSpecification{{ResourceType: types.ResourceTypeVolume, Tags: []types.Tag{{Key: new("aureole:mirror"), Value: &value}}}}
-}
-
-// volume is a volume whose first 4 MiB are known by their checksum.
-type volume struct {
-	region  *region
-	id, sum string
-}
-
-func (g *guest) newVolume(t testing.TB, in ec2.CreateVolumeInput) *volume {
-	t.Helper()
-	if in.AvailabilityZone = &g.zone; in.SnapshotId == nil {
-		in.Size = aws.Int32(1)
-	}
-	out, err := g.region.ec2.CreateVolume(t.Context(), &in)
-	must(t, err)
-	v := &volume{region: g.region, id: *out.VolumeId}
-	awaitText(t, "available", v.state)
-	return v
-}
-
-func (v *volume) device() string {
-	return "/dev/disk/by-id/virtio-" + strings.ReplaceAll(v.id, "-", "")
-}
-
-func (v *volume) state(t testing.TB) string {
-	out, err := v.region.ec2.DescribeVolumes(t.Context(), &ec2.DescribeVolumesInput{VolumeIds: []string{v.id}})
-	if must(t, err); len(out.Volumes[0].Attachments) > 0 {
-		return string(out.Volumes[0].Attachments[0].State)
-	}
-	return string(out.Volumes[0].State)
-}
 
 func (v *volume) status(t testing.TB) string {
 	out, err := v.region.ec2.DescribeVolumeStatus(t.Context(), &ec2.DescribeVolumeStatusInput{VolumeIds: []string{v.id}})
@@ -60,38 +27,6 @@ func (v *volume) status(t testing.TB) string {
 }
 
 const inSync = "ok passed completed in-sync"
-
-func (v *volume) attach(t testing.TB, g *guest, device string) {
-	t.Helper()
-	_, err := v.region.ec2.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &v.id, InstanceId: &g.id, Device: &device})
-	must(t, err)
-	awaitText(t, "attached", v.state)
-}
-
-func (v *volume) detach(t testing.TB) {
-	t.Helper()
-	_, err := v.region.ec2.DetachVolume(t.Context(), &ec2.DetachVolumeInput{VolumeId: &v.id})
-	must(t, err)
-	awaitText(t, "available", v.state)
-}
-
-func (v *volume) sumAfter(t testing.TB, g *guest, command string) string {
-	t.Helper()
-	return g.sh(t, fmt.Sprintf("set -eo pipefail; d=%s; until [ -b $d ]; do sleep 0.2; done; %s; dd if=$d bs=1M count=4 iflag=direct status=none | md5sum", v.device(), command))
-}
-
-// write changes one MiB, past the cache of the guest and without a flush.
-func (v *volume) write(t testing.TB, g *guest, mib int) {
-	t.Helper()
-	v.sum = v.sumAfter(t, g, fmt.Sprint("dd if=/dev/urandom of=$d bs=1M count=1 oflag=direct status=none seek=", mib))
-}
-
-func (v *volume) verify(t testing.TB, g *guest) {
-	t.Helper()
-	if got := v.sumAfter(t, g, ":"); got != v.sum {
-		t.Fatalf("%s reads as %s, not %s", v.id, got, v.sum)
-	}
-}
 
 func (v *volume) snapshot(t testing.TB) *string {
 	t.Helper()
@@ -113,28 +48,6 @@ func (v *volume) grow(t testing.TB, gib int32) {
 		out, err := v.region.ec2.DescribeVolumesModifications(t.Context(), &ec2.DescribeVolumesModificationsInput{VolumeIds: []string{v.id}})
 		must(t, err)
 		return string(out.VolumesModifications[0].ModificationState)
-	})
-}
-
-func (v *volume) files(h *host) []string {
-	all, _ := filepath.Glob(filepath.Join(h.Data[0], "machines", "volumes", v.id+".*"))
-	return all
-}
-
-// awaitCopies waits until n hosts have the same files of a volume, with its layers merged, and the others have none.
-func (v *volume) awaitCopies(t testing.TB, n int) {
-	t.Helper()
-	eventually(t, "copies of "+v.id, func() error {
-		var all []string
-		for _, h := range v.region.hosts {
-			if files := v.files(h); len(files) > 0 {
-				all = append(all, h.run(t, "sh", "-c", `cd "$0"; md5sum $1.*; true`, filepath.Dir(files[0]), v.id))
-			}
-		}
-		if len(all) != n || all[0] != all[n-1] || strings.Count(all[0], "\n") > 1 {
-			return fmt.Errorf("%q", all)
-		}
-		return nil
 	})
 }
 
