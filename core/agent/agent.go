@@ -137,6 +137,8 @@ type Agent struct {
 	creates, restores, uploads *semaphore.Weighted
 	// One image is warmed at a time, and one picture taken: either may need much memory.
 	warming, screenshots *semaphore.Weighted
+	// The warmStamp with which each warm image has last matched its checksums.
+	verified sync.Map
 
 	fence   *fence.Fence
 	leased  atomic.Bool // this process has renewed the lease

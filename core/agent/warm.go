@@ -70,6 +70,7 @@ func (a *Agent) reconcileImage(ctx context.Context, id string) error {
 		return err
 	}
 	if img == nil || !exists(filepath.Join(a.warmDirOf(img), warmState)) {
+		a.verified.Delete(id)
 		if err := cmp.Or(a.removeMachine(ctx, id), os.RemoveAll(filepath.Join(a.warmDir(), id))); err != nil || img == nil {
 			return err
 		}
@@ -114,7 +115,8 @@ func (a *Agent) warm(ctx context.Context, img *compute.Image, root *compute.Volu
 	if err != nil {
 		return err
 	}
-	err = cmp.Or(a.saveState(ctx, img.ID, f), f.Close(), a.removeMachine(ctx, img.ID), syncPath(spec.MemoryFile), syncPath(spec.Disks[0].Path))
+	err = cmp.Or(a.saveState(ctx, img.ID, f), f.Close(), a.removeMachine(ctx, img.ID), syncPath(spec.MemoryFile), syncPath(spec.Disks[0].Path),
+		a.sealWarm(ctx, img.ID, a.warmDirOf(img)))
 	if err != nil {
 		return err
 	}
@@ -162,6 +164,12 @@ func (a *Agent) copyWarmDisk(ctx context.Context, i *compute.Instance) (string, 
 	v, err := a.cfg.Compute.Volume(ctx, i.Account, i.Disks[0].Volume)
 	if err != nil || v.Key.Encrypted() || v.Mirrored || v.Turn > 0 || v.SizeGiB != root.SizeGiB || v.Layer > 0 || !exists(filepath.Join(dir, warmState)) {
 		return "", err
+	}
+	if err := a.verifyWarm(ctx, i.Image, dir); ctx.Err() != nil {
+		return "", ctx.Err()
+	} else if err != nil {
+		a.log.Error("a warm image cannot be used and is made again", "image", i.Image, "err", err)
+		return "", a.warmAgain(i.Image, dir)
 	}
 	from, err := os.Open(filepath.Join(dir, warmDisk))
 	if err != nil {

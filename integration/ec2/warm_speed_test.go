@@ -89,3 +89,20 @@ func TestWarmAgain(t *testing.T) {
 	m.between = func() { m.killWhen(t, "instances/*/restoring", m.is(t, "running")) }
 	m.launchCopy(t, image) // which boots if its memory was not complete
 }
+
+// Memory that has changed on the host is never run. The image is warmed again, and stays warm over a restart of the server.
+func TestWarmDamage(t *testing.T) {
+	m := &machine{cloud: guests(t), between: func() {}}
+	m.key, m.group = m.keyAndGroup(t, "disks")
+	must(m.CLI("image", "warm", m.image))(t)
+	f := must(os.OpenFile(m.files(t, "warm/*/*/memory")[0], os.O_WRONLY, 0))(t)
+	must(f.WriteAt([]byte("damage"), 300<<20))(t)
+	must(0, f.Close())(t)
+	m.launchCopy(t, m.image)
+	m.sees(t, assetTag, m.id)
+	becomes(t, "the warm images", "1", func() string { return strconv.Itoa(len(m.files(t, "warm/*/*/state"))) })
+	m.Kill()
+	must(0, m.Start())(t)
+	m.launchCopy(t, m.image)
+	m.isOwn(t, map[string]bool{})
+}
