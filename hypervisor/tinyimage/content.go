@@ -85,6 +85,7 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 		{"etc/issue", "issue", 0o644},
 		{"etc/init.d/rcS", "rcS", 0o755},
 		{"etc/init.d/rcK", "rcK", 0o755},
+		{"etc/init.d/clock", "clock", 0o644},
 		{"etc/init.d/warm", "warm", 0o644},
 		{"etc/init.d/network", "network", 0o755},
 		{"etc/init.d/instance", "instance", 0o755},

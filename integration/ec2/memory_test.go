@@ -58,6 +58,7 @@ func TestHibernation(t *testing.T) {
 	before := m.do(t, "sleep 9999 </dev/null >/dev/null 2>&1 & echo $! >/tmp/note; echo disk >/root/note; "+alive)
 	stop, start := &ec2.StopInstancesInput{InstanceIds: []string{m.id}, Hibernate: new(true)}, &ec2.StartInstancesInput{InstanceIds: []string{m.id}}
 
+	m.do(t, "date -s @$(($(date +%s) - 3600))") // as if it slept for an hour
 	must(m.StopInstances(ctx, stop))(t)
 	m.killWhen(t, "instances/*/memory", func() bool {
 		info, err := os.Stat(filepath.Join(m.Data[0], "machines", "instances", m.id, "memory.new"))
@@ -66,6 +67,7 @@ func TestHibernation(t *testing.T) {
 	if why := reasonOf(m.await(t, m.id, "stopped", 3*boot)); why != "Client.UserInitiatedHibernate" {
 		t.Fatalf("stopped by %s", why)
 	}
+	noticed := time.After(6 * time.Second) // the shortest sleep that the tiny image notices
 	m.noLeaks(t)
 	if info := strings.Join(list("qemu-img", "info", m.files(t, "instances/*/memory")[0]), "\n"); !strings.Contains(info, "encrypted: yes") {
 		t.Errorf("the memory is in %s", info)
@@ -76,6 +78,7 @@ func TestHibernation(t *testing.T) {
 		t.Errorf("changes while hibernated: %v, %v", detached, changed)
 	}
 	m.awaitSnapshot(t, m.snapshot(t, volume)) // which gives the volume another file
+	<-noticed
 	must(m.StartInstances(ctx, start))(t)
 	becomes(t, "the machine is on", "true", func() string {
 		return fmt.Sprint(slices.Contains(list("virsh", "-c", m.virsh, "list", "--name"), m.id))
@@ -85,6 +88,10 @@ func TestHibernation(t *testing.T) {
 	if got := m.do(t, alive); got != before || !strings.HasSuffix(got, "true") || m.sum(t, volume) != sum || m.files(t, "instances/*/memory") != nil {
 		t.Errorf("the guest has %q and had %q", got, before)
 	}
+	becomes(t, "the guest knows the time", "true", func() string {
+		now := time.Now().Unix()
+		return fmt.Sprint(must(strconv.ParseInt(m.do(t, "date +%s"), 10, 64))(t) >= now-clockSlack)
+	})
 	m.detach(t, volume)
 	m.do(t, "sync")
 
