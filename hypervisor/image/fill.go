@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// clusterSize is the unit in which the files of CreateLayer cover what lies below them.
+	// clusterSize is the unit in which the lowest layer of a disk covers its backing file.
 	clusterSize = 64 << 10
 	// syncEvery is how many bytes Fill writes before it syncs them, so that it can stop soon.
 	syncEvery = 32 << 20

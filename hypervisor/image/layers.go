@@ -76,6 +76,11 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	case d.Backing != nil && d.Backing.Export == "":
 		args = append(args, "-u", "-F", string(d.Backing.Format), "-b", d.Backing.Path)
 	}
+	// With subclusters of 4 KiB, a small write after a snapshot copies nothing from below. A disk that is being filled goes
+	// without: filling works on whole clusters.
+	if len(d.Layers) > 0 && (d.Backing == nil || d.Backing.Export == "") {
+		args = append(args, "-o", "extended_l2=on,cluster_size=128k")
+	}
 	if d.Key != "" { // the key is random, so a slow derivation would add nothing
 		args = append(args, "-o", "encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10")
 	}
