@@ -83,7 +83,15 @@ func (a *Agent) pull(ctx context.Context, s *stack, progress func(percent int)) 
 	if filled, err := a.reportPulled(ctx, s); filled || err != nil {
 		return err
 	}
-	if err := a.hv.PullDisk(ctx, s.Instance, serialOf(s.ID), s.Rate, progress); err != nil {
+	err := a.hv.PullDisk(ctx, s.Instance, serialOf(s.ID), s.Rate, func(percent int) {
+		// What the guest reads is copied too. Where that needs a new table, qemu syncs the layer, and the guest would wait for
+		// all that was pulled until then.
+		if err := syncPath(s.paths[0]); err != nil {
+			a.log.Warn("a volume that is being filled was not synced", "volume", s.ID, "err", err)
+		}
+		progress(percent)
+	})
+	if err != nil {
 		return err
 	}
 	n, err := a.cfg.Compute.NextLayer(ctx, s.Volume)
