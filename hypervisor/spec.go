@@ -38,6 +38,8 @@ type Spec struct {
 	// writes to it, and Save leaves the memory out. After Restore the machine keeps its changes to itself, so many can
 	// share the file.
 	MemoryFile string
+	// AllPorts lets the running machine take up to MaxDisks disks, instead of only a few more than it starts with.
+	AllPorts bool
 	// Identity is the hardware information in the firmware.
 	Identity Identity
 	// Display adds a VGA display, which Screenshot needs.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
 // detachGrace is how long a guest may keep a volume before the attachment is shown as busy.
@@ -57,7 +58,7 @@ func (a *Agent) attach(ctx context.Context, i *compute.Instance, d compute.Disk,
 	if errors.Is(err, errElsewhere) { // its arrival causes another call
 		return nil
 	}
-	if compute.Problem(err) != "" {
+	if compute.Problem(err) != "" || errors.Is(err, hypervisor.ErrNoCapacity) {
 		a.log.Error("a volume cannot be attached", "volume", d.Volume, "instance", i.ID, "err", err)
 	} else if err != nil {
 		return err

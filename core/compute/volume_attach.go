@@ -16,8 +16,12 @@ const (
 	Busy      = "busy" // detaching, and the guest has not let go
 )
 
-// maxPlugged is how many volumes an instance takes while it runs: its machine has that many spare ports.
+// maxPlugged is how many volumes any instance takes while it runs: its machine has that many spare ports.
 const maxPlugged = 8
+
+// HasAllPorts reports whether the machine has a port for every volume that an instance can have. Each port makes a start slower
+// and takes memory of the host, so the small types go without.
+func (i *Instance) HasAllPorts() bool { return i.MemoryMiB >= 2048 }
 
 // maxAttachments is how many instances can have a Multi-Attach volume, as on EC2.
 const maxAttachments = 16
@@ -110,8 +114,8 @@ func (i *Instance) checkAttach(d *Volume, device string) error {
 		return invalidValue("Invalid value '%s' for unixDevice. Attachment point %s is already in use", device, device)
 	case len(i.Disks) >= maxDisks:
 		return errs.New(errs.Limit, AttachmentLimit, "An instance has at most %d volumes.", maxDisks)
-	case plugged >= maxPlugged:
-		return errs.New(errs.Limit, AttachmentLimit, "A running instance takes at most %d volumes beside those that it started with. Stop and start it to attach more.", maxPlugged)
+	case plugged >= maxPlugged && !i.HasAllPorts():
+		return errs.New(errs.Limit, AttachmentLimit, "A running instance of this type takes at most %d volumes beside those that it started with. Stop and start it to attach more.", maxPlugged)
 	}
 	return nil
 }

@@ -94,6 +94,9 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 			return nil
 		}
 		if target == "" {
+			if v.now != nil && !hasFreePort(v.now.Devices) {
+				return fmt.Errorf("%w: the machine has no free port", hypervisor.ErrNoCapacity)
+			}
 			if target, err = freeTarget(v.next, v.now); err != nil {
 				return err
 			}

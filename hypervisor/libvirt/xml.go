@@ -162,8 +162,11 @@ func (d *Driver) devicesXML(s *hypervisor.Spec) *lx.DomainDeviceList {
 	}
 	dev.Controllers = []lx.DomainController{{Type: "usb", Model: "none"}}
 	// On PCI Express every device needs a port of its own. Add ports for the machine's devices, and spare ones for later.
-	used := len(s.Disks) + len(s.NICs) + 2
-	for i := range used + d.cfg.SparePorts {
+	used, spare := len(s.Disks)+len(s.NICs)+2, d.cfg.SparePorts
+	if s.AllPorts {
+		spare = max(spare, hypervisor.MaxDisks-len(s.Disks))
+	}
+	for i := range used + spare {
 		index := uint(i + 1)
 		dev.Controllers = append(dev.Controllers, lx.DomainController{Type: "pci", Index: &index, Model: "pcie-root-port"})
 	}
@@ -173,6 +176,20 @@ func (d *Driver) devicesXML(s *hypervisor.Spec) *lx.DomainDeviceList {
 		dev.Videos = []lx.DomainVideo{{Model: lx.DomainVideoModel{Type: "none"}}}
 	}
 	return dev
+}
+
+// hasFreePort reports whether a running machine can take another device. Without PCI Express it needs no port.
+func hasFreePort(dev *lx.DomainDeviceList) bool {
+	ports, used := 0, len(dev.Disks)+len(dev.Interfaces)+len(dev.RNGs)
+	for _, c := range dev.Controllers {
+		if c.Model == "pcie-root-port" {
+			ports++
+		}
+	}
+	if dev.MemBalloon != nil && dev.MemBalloon.Model != "none" {
+		used++
+	}
+	return ports == 0 || used < ports
 }
 
 func targetName(i int) string { return "vd" + string(rune('a'+i)) }
