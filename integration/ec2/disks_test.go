@@ -224,10 +224,15 @@ func (m *machine) chain(t *testing.T, encrypted bool) {
 		}
 		m.detach(t, v)
 		must(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t)
-		for _, secret := range list("virsh", "-q", "-c", m.virsh, "secret-list") {
-			if xml := list("virsh", "-c", m.virsh, "secret-dumpxml", strings.Fields(secret)[0]); strings.Contains(strings.Join(xml, ""), serial(v)) {
-				t.Errorf("libvirt still has the key of %s", v)
-			}
+		m.noKey(t, v)
+	}
+}
+
+func (m *machine) noKey(t *testing.T, v string) {
+	t.Helper()
+	for _, secret := range list("virsh", "-q", "-c", m.virsh, "secret-list") {
+		if xml := list("virsh", "-c", m.virsh, "secret-dumpxml", strings.Fields(secret)[0]); strings.Contains(strings.Join(xml, ""), serial(v)) {
+			t.Errorf("libvirt still has the key of %s", v)
 		}
 	}
 }

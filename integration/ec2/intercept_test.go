@@ -19,6 +19,15 @@ const (
 	procUndefine = 231
 	procShutdown = 258
 	procDefine   = 350
+
+	procSetKey    = 144
+	procForgetKey = 146
+	procAttach    = 160
+	procDetach    = 161
+	procFreeze    = 185
+	procResize    = 251
+	procLimit     = 252
+	procMerge     = 290
 )
 
 // moment is when in the course of a call something happens.
@@ -44,6 +53,7 @@ type intercept struct {
 }
 
 type trap struct {
+	skip int
 	proc uint32
 	when moment
 	do   func()
@@ -84,10 +94,13 @@ func newIntercept(t *testing.T) *intercept {
 }
 
 // at has something done, once, at a moment of the next call of a procedure.
-func (p *intercept) at(proc uint32, when moment, do func()) {
+func (p *intercept) at(proc uint32, when moment, do func()) { p.atLater(0, proc, when, do) }
+
+// atLater is like at, but first lets some calls pass.
+func (p *intercept) atLater(skip int, proc uint32, when moment, do func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.armed = &trap{proc: proc, when: when, do: do, seen: map[uint32]bool{}}
+	p.armed = &trap{skip: skip, proc: proc, when: when, do: do, seen: map[uint32]bool{}}
 }
 
 func (p *intercept) disarm() {
@@ -159,6 +172,8 @@ func (p *intercept) judge(packet []byte) (do func(), pass bool) {
 		return nil, true
 	}
 	switch {
+	case kind == typeCall && t.skip > 0:
+		t.skip--
 	case kind == typeCall && t.when == after:
 		t.seen[serial] = true
 		return nil, true

@@ -27,6 +27,7 @@ type stage struct {
 	name   string
 	proc   uint32
 	when   moment
+	skip   int                 // calls that pass first
 	seen   func(c *cloud) bool // instead of a call
 }
 
