@@ -15,11 +15,13 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	"github.com/aws/aws-sdk-go-v2/service/ebs"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 )
 
-var stalls = flag.Int("disk.stalls", 100, "how many snapshots TestDiskSpeed takes under a writer")
+var (
+	stalls  = flag.Int("disk.stalls", 100, "how many snapshots TestDiskSpeed takes under a writer")
+	idleFor = flag.Duration("disk.idle", 10*time.Second, "how long it measures each load on an idle volume")
+)
 
 // TestDiskSpeed prints the figures of docs/ec2-volumes.md beside their targets. It does not fail for them.
 func TestDiskSpeed(t *testing.T) {
@@ -38,34 +40,48 @@ func TestDiskSpeed(t *testing.T) {
 	fill(v)
 	for _, uploading := range []bool{false, true} {
 		for _, load := range []string{"read %s 4 1", "read %s 4 16", "read %s 1024 1", "write %s 4 1", "write %s 4 16", "write %s 1024 1"} {
-			snapshot, when := "", "idle, want 0.95"
+			wait, when := func() { time.Sleep(*idleFor) }, "idle, want 0.95"
 			if uploading {
 				fill(v)
-				snapshot = m.snapshot(t, v)
+				snapshot := m.snapshot(t, v)
+				wait, when = func() { m.awaitSnapshot(t, snapshot) }, "until a snapshot is completed, want 0.85"
 			}
-			var ours, theirs float64
-			must(fmt.Sscan(m.do(t, "diskload "+fmt.Sprintf(load, node(v))+" "+node("raw")), &ours, &theirs))(t)
-			if uploading {
-				p := must(m.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{snapshot}}))(t).Snapshots[0]
-				when = "snapshot at " + *p.Progress + " afterwards, want 0.85"
-				m.awaitSnapshot(t, snapshot)
-			}
+			began := time.Now()
+			ours, theirs := m.compare(t, fmt.Sprintf(load, node(v)), wait)
+			when = fmt.Sprintf("%.1f s %s", time.Since(began).Seconds(), when)
+			m.noLeaks(t) // the layers are merged
 			t.Logf("%-28s %6.0f/s, raw %6.0f/s: %.2f (%s)", fmt.Sprintf(load, "(KiB, depth)"), ours, theirs, ours/theirs, when)
 		}
 	}
 
 	before := m.snapshot(t, v)
+	m.awaitSnapshot(t, before)
+	had := m.stored(t).UsedBytes
 	m.do(t, "diskload fill "+node(v)+" 41 99")
 	after := m.snapshot(t, v)
 	m.awaitSnapshot(t, after)
-	changed := must(directOf(m.Server, m.AccessKey, m.SecretKey).ListChangedBlocks(t.Context(), &ebs.ListChangedBlocksInput{FirstSnapshotId: &before, SecondSnapshotId: &after}))(t)
-	t.Logf("1 %% changed in pieces of 1 MiB: new blocks are %.2f %% of the volume (want 1.2)", float64(len(changed.ChangedBlocks))*blockSize*100/(4<<30))
+	t.Logf("1 %% changed in pieces of 1 MiB: the new chunks are %.2f %% of the volume (want 1.2)", float64(m.stored(t).UsedBytes-had)*100/(4<<30))
 
-	restored := m.plug(t, "/dev/sdg", ec2.CreateVolumeInput{SnapshotId: &after, VolumeInitializationRate: aws.Int32(100)})
-	first := must(strconv.Atoi(m.do(t, "diskload first "+node(restored)+" 3960")))(t)
-	t.Logf("first read of the last block of a volume that is %s: %v (want 50ms)", m.initialization(t, restored), time.Duration(first)*time.Microsecond)
-	m.awaitFilled(t, restored)
+	for n := range 5 {
+		m.noLeaks(t)
+		restored := m.plug(t, fmt.Sprintf("/dev/sd%c", 'g'+n), ec2.CreateVolumeInput{SnapshotId: &after, VolumeInitializationRate: aws.Int32(100)})
+		first := must(strconv.Atoi(m.do(t, "diskload first "+node(restored)+" 3960 "+node("raw"))))(t)
+		t.Logf("first read of the last block of a volume that is %s: %v (want 50ms)", m.initialization(t, restored), time.Duration(first)*time.Microsecond)
+		m.awaitFilled(t, restored)
+	}
 	m.stalls(t, v)
+}
+
+// compare returns the operations per second of a load on its volume and on the raw file, until wait returns.
+func (m *machine) compare(t *testing.T, load string, wait func()) (ours, theirs float64) {
+	s := must(m.client.NewSession())(t)
+	defer s.Close()
+	in, out := must(s.StdinPipe())(t), must(s.StdoutPipe())(t)
+	must(0, s.Start("diskload "+load+" "+node("raw")))(t)
+	wait()
+	must(0, in.Close())(t)
+	must(fmt.Fscan(out, &ours, &theirs))(t)
+	return ours, theirs
 }
 
 // stalls prints the longest write of the guest during each of many calls of CreateSnapshot.
@@ -88,4 +104,24 @@ func (m *machine) stalls(t *testing.T, v string) {
 	}
 	slices.Sort(all)
 	t.Logf("longest write during CreateSnapshot, of %d: p50 %v, p99 %v (want 100ms)", len(all), all[len(all)/2], all[(len(all)*99-1)/100])
+}
+
+// TestManyVolumes prints how long a running guest takes to get as many volumes as it can have.
+func TestManyVolumes(t *testing.T) {
+	m, began := &machine{cloud: guests(t), between: func() {}}, time.Now()
+	m.key, m.group = m.keyAndGroup(t, "disks")
+	m.id = *m.run(t, func(in *ec2.RunInstancesInput) {
+		in.InstanceType, in.KeyName, in.SecurityGroupIds = "t3.small", new("disks"), []string{m.group}
+	})[0].InstanceId
+	m.login(t)
+	t.Logf("ssh after %v", time.Since(began))
+	var last string
+	for n := range 25 {
+		last = m.plug(t, fmt.Sprintf("/dev/xvdb%c", 'a'+n), ec2.CreateVolumeInput{Size: aws.Int32(1)})
+	}
+	t.Logf("25 more volumes after %v", time.Since(began))
+	if m.sum(t, last) == m.scribble(t, last, 0) {
+		t.Error("the last volume takes no writes")
+	}
+	m.detach(t, last)
 }

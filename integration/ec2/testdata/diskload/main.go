@@ -1,9 +1,9 @@
 // Command diskload measures disks in a guest, past its cache.
 //
 //	diskload fill DISK MIB STEP              writes MIB pieces of 1 MiB of random bytes, one every STEP MiB
-//	diskload read|write DISK KIB DEPTH RAW   prints the operations per second of DISK and of RAW, measured in turns
+//	diskload read|write DISK KIB DEPTH RAW   prints the operations per second of DISK and of RAW, measured in turns until its input ends
 //	diskload stall DISK                      writes until its input ends; prints for each line of it the longest write since the last
-//	diskload first DISK MIB                  prints the time of one read at an offset
+//	diskload first DISK MIB RAW              prints the time of one read at an offset, after one of RAW
 //
 // Times are in microseconds. Operations of 1 MiB are sequential, others random, in the first 256 MiB.
 package main
@@ -11,6 +11,7 @@ package main
 import (
 	"bufio"
 	"fmt"
+	"io"
 	"log"
 	"math/rand/v2"
 	"os"
@@ -68,6 +69,7 @@ func main() {
 		}
 	case "first":
 		p, at := buffer(4096), number(3)<<20
+		must(syscall.Pread(open(4), p, 0)) // without KVM, the first run of this code takes longer than any disk
 		began := time.Now()
 		must(syscall.Pread(disk, p, at))
 		fmt.Println(time.Since(began).Microseconds())
@@ -79,7 +81,12 @@ func turns(op func(int, []byte, int64) (int, error), disks ...int) {
 	p := buffer(size)
 	var count [2]atomic.Int64
 	var took [2]time.Duration
-	for turn := range 40 {
+	var ended atomic.Bool
+	go func() {
+		must(io.Copy(io.Discard, os.Stdin))
+		ended.Store(true)
+	}()
+	for turn := 0; turn%4 != 0 || !ended.Load(); turn++ {
 		n, began := (turn+1)/2%2, time.Now() // A B B A
 		var all sync.WaitGroup
 		for range number(4) {
