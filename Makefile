@@ -63,12 +63,13 @@ roles: setup ## the AWS CLI in a Debian guest, with the role of its instance; so
 	$(GO) test -tags roles -timeout 40m -run 'TestInstanceRole$$' -v ./integration/cloudinit
 
 warm: setup ## launches of a warm image against cold ones, and a hundred copies at once; needs 10 GB of memory
-	$(GO) test -tags warm -timeout 40m -run TestWarm -v ./integration/ec2
+	$(GO) test -tags warm -timeout 40m -p 1 -run TestWarm -v ./integration/ec2 ./integration/cloudinit
 
 kills: setup ## kill -9 under load, KILLS times on one device and on three, with every answered write read back; "make test" does so 25 times
 	$(GO) test -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS)
 	$(GO) test -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS) -crash.devices=3
 	$(GO) test -timeout 2h -v ./integration/linear -linear.length=$(KILLS)s -linear.kills=$(KILLS)
+	$(GO) test -timeout 2h -run TestDiskKills -v ./integration/ec2 -disk.stages
 
 faults: setup ## the long fault runs of a cluster, and the mutants that the tests must catch; see docs/faults.md
 	$(GO) test -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500
@@ -84,7 +85,7 @@ bench: build ## measure the server; BENCH_PEER=URL measures another one beside i
 
 .PHONY: bench-disks
 bench-disks: ## volumes against a raw file in a real guest, and the cost of snapshots; as root, after "make setup"
-	$(GO) test -tags diskspeed -count=1 -timeout 30m -run 'TestDiskSpeed$$' -v ./integration/ec2 $(ARGS)
+	$(GO) test -tags diskspeed -count=1 -timeout 30m -run 'TestDiskSpeed|TestManyVolumes' -v ./integration/ec2 $(ARGS)
 
 lint: ## formatting, vet, staticcheck and the house rules
 	bash .ci/lint

@@ -33,9 +33,8 @@ const (
 	rootSize  = 1000 << 20
 )
 
-// startWithDebian starts a server that has an image of Debian with the given packages. The image is cached under its name. It
-// also returns the id of the image and a function that runs the AWS CLI.
-func startWithDebian(t *testing.T, name, packages string, flags ...string) (*harness.Server, string, func(service string, args ...string) string) {
+// debianDisk returns the path of a disk with Debian and the given packages. It is cached under its name.
+func debianDisk(t *testing.T, name, packages string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	defer cancel()
 	cache, err := harness.Cache()
@@ -43,6 +42,16 @@ func startWithDebian(t *testing.T, name, packages string, flags ...string) (*har
 		t.Fatal(err)
 	}
 	disk, err := debian(ctx, filepath.Join(cache, name), packages)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return disk
+}
+
+// startWithDebian starts a server that has an image of a disk. It also returns the id of the image and a function that runs the
+// AWS CLI.
+func startWithDebian(t *testing.T, disk string, flags ...string) (*harness.Server, string, func(service string, args ...string) string) {
+	cache, err := harness.Cache()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +81,7 @@ func startWithDebian(t *testing.T, name, packages string, flags ...string) (*har
 
 // TestDebian shows that the Ec2 datasource of an unmodified cloud-init works.
 func TestDebian(t *testing.T) {
-	_, ami, cli := startWithDebian(t, "debian", packages)
+	_, ami, cli := startWithDebian(t, debianDisk(t, "debian", packages))
 	aws := func(args ...string) string { return cli("ec2", args...) }
 	aws("create-key-pair", "--key-name", "theirs", "--key-type", "ed25519", "--query", "KeyName")
 	userData := filepath.Join(t.TempDir(), "user-data")

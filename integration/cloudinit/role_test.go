@@ -44,7 +44,7 @@ func TestInstanceRole(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	s, ami, aws := startWithDebian(t, "debian-awscli", packages+",awscli", "--host-service", l.Addr().String(), "--role-rotation", "500ms")
+	s, ami, aws := startWithDebian(t, debianDisk(t, "debian-awscli", packages+",awscli"), "--host-service", l.Addr().String(), "--role-rotation", "500ms")
 	var accessKeys sync.Map
 	go http.Serve(l, &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
 		key, _, _ := strings.Cut(r.In.Header.Get("Authorization"), "/")
