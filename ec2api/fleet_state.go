@@ -36,6 +36,7 @@ func (s *Server) storeFleet(ctx context.Context, c *Call, in *model.CreateFleetR
 	if err := errors.Join(copyMembers(&shown, in), copyMembers(&shown, out)); err != nil {
 		return err
 	}
+	shown.TargetCapacitySpecification.DefaultTargetCapacityType = new(onDemand) // the decoder admits no other, and drops it
 	if f.Description, err = json.Marshal(shown); err != nil {
 		return err
 	}
