@@ -98,4 +98,3 @@ func (v *volume) awaitCopies(t testing.TB, n int) {
 		return nil
 	})
 }
-
