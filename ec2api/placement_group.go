@@ -121,7 +121,7 @@ func (s *Server) modifyInstancePlacement(ctx context.Context, c *Call, in *model
 	if err = cmp.Or(checkIDs(ids.Instance, model.Val(in.InstanceId)), err); err != nil {
 		return nil, err
 	}
-	if p.Group == "" && len(c.form.Values("GroupName")) == 0 {
+	if p.Group == "" && len(c.form.Pairs("GroupName")) == 0 {
 		return nil, queryerr.Missing("GroupName")
 	}
 	return &model.ModifyInstancePlacementResult{Return: new(true)}, s.cfg.Compute.ModifyPlacement(ctx, c.Account(), *in.InstanceId, p)

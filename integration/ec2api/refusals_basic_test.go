@@ -6,7 +6,7 @@ import (
 )
 
 // noDryRun are actions whose requests have no DryRun.
-var noDryRun = names(`AssignPrivateIpAddresses AssociateVpcCidrBlock DisassociateVpcCidrBlock ModifySubnetAttribute ModifyVpcAttribute
+var noDryRun = names(`AssignPrivateIpAddresses AssociateVpcCidrBlock DisassociateVpcCidrBlock ModifySubnetAttribute ModifyVpcAttribute ModifyInstancePlacement
 	AssociateIamInstanceProfile DescribeIamInstanceProfileAssociations DisassociateIamInstanceProfile ReplaceIamInstanceProfileAssociation
 	CancelExportTask UnassignPrivateIpAddresses`)
 
