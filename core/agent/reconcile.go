@@ -61,7 +61,7 @@ func (a *Agent) reconcile(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if i != nil && i.Host == a.cfg.Host && i.Fenced && !i.Force && on(m) && m.State == hypervisor.StatePaused {
+	if i != nil && i.Host == a.cfg.Host && i.Fenced && !i.Force && i.State != compute.Stopped && on(m) && m.State == hypervisor.StatePaused {
 		if err := a.guard(ctx, i); err != nil { // it may have just arrived, and the driver resumes a guest to shut it down
 			return err
 		}
@@ -171,7 +171,7 @@ func (a *Agent) reportStopped(ctx context.Context, i *compute.Instance, m *hyper
 func (a *Agent) stopMachine(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
 	if on(m) {
 		var err error
-		if i.Force || m.State == hypervisor.StateCrashed {
+		if i.Force || m.State == hypervisor.StateCrashed || i.Fenced && i.State == compute.Stopped { // stopped while this host was lost
 			err = a.hv.Destroy(ctx, i.ID)
 		} else if i.Hibernated && a.cfg.Disks {
 			err = a.hibernate(ctx, i)
