@@ -24,7 +24,7 @@ DAMAGES  ?= 3000
 run: build ## build and serve, by default from ./data on 127.0.0.1:9000
 	@exec sh cmd/aureole/run.sh ./$(BIN) $(ARGS)
 
-cluster: build ## three members on this machine, each in a network namespace, from ./data-cluster; as root
+cluster: build ## three simulated hosts on this machine, from ./data-cluster; as root
 	@exec sh cmd/aureole/cluster.sh ./$(BIN) $(ARGS)
 
 # One static binary: no C compiler is needed, and it runs on any Linux of the architecture.
@@ -46,6 +46,10 @@ short: ## the tests of the code alone, without other people's clients
 
 mirrors: ## mirrored volumes on three simulated hosts: snapshots, stale copies, takeovers, and kills during migrations
 	$(GO) test -tags mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.move-kills 6
+
+.PHONY: deaths
+deaths: ## 100 deaths of simulated hosts under guests that write; see docs/hosts.md
+	$(GO) test -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.deaths 100 -hosts.lease 20s
 
 damage: ## hurt the files of a store and of a data folder at thousands of places: nothing may be lost without a word
 	$(GO) test -timeout 2h -v -run 'TestDamage$$' ./storage/kv/local -damage.places 200
