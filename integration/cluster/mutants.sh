@@ -30,6 +30,7 @@ mutant 'an outdated disk is believed' storage/mirror/mirror.go 's/epochs\[i\] !=
 mutant 'requests use old caches' storage/cluster/store.go 's/if e == nil {/if true {/' integration/cluster TestAnyMember/keys
 mutant 'a member from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestMemberFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout
+mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/' $r TestMemberWithALater
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
 mutant 'the copy on a second machine is spare' storage/repair/replicate.go 's/ && !standsIn(rg, p, id)//' storage/repair TestReplicatorKeeps
 mutant 'a late connection is dropped' storage/peer/link.go 's/c.Release()/c.Close()/' storage/peer TestCallers

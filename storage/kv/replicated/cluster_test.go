@@ -16,6 +16,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 // withThree runs f with a cluster of three members and one shard.
@@ -123,6 +124,20 @@ func TestLeases(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An election that fails can leave one member with a later term. It then follows no leader until there is another election.
+func TestMemberWithALaterTermRejoinsAQuietShard(t *testing.T) {
+	withThree(t, func(t *testing.T, c *cluster) {
+		c.must(put(c.member("a"), 0, "k", 1))
+		time.Sleep(5 * time.Second)
+		const opVote, shard = 2, 0
+		request := peer.Message{opVote, shard}.Bytes([]byte(`{"ProtocolVersion":3,"Term":100,"LeadershipTransfer":true}`))
+		_, err := c.member("c").cfg.Node.Call(t.Context(), "b", peer.Store, request)
+		c.must(err)
+		time.Sleep(5 * time.Second)
+		c.want("b", 0, "k", 1)
+	})
 }
 
 func TestLostHalfIsRefused(t *testing.T) {

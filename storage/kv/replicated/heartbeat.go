@@ -18,7 +18,7 @@ type beats struct {
 }
 
 // beat is one call. The request has a shard and a term for each heartbeat. The answer has a byte for each, and then the commit
-// index of every shard.
+// indexes and the terms of all shards.
 type beat struct {
 	count  int
 	fields peer.Message
@@ -27,6 +27,7 @@ type beat struct {
 	sent      time.Time
 	taken     []byte
 	committed positions // none from the version before
+	terms     positions
 	err       error
 }
 
@@ -63,7 +64,8 @@ func (g *group) sendBeat(to string, b *beat) {
 	b.sent = time.Now()
 	d := g.call(g.st.life, to, append(g.request(opBeat).Uint(uint64(b.count)), b.fields...))
 	if b.taken, b.err = d.Rest, d.Err; len(d.Rest) > b.count {
-		b.committed = decodePositions(&peer.Decoder{Rest: d.Rest[b.count:]})
+		d.Rest = d.Rest[b.count:]
+		b.committed, b.terms = decodePositions(d), decodePositions(d)
 	}
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -71,7 +73,8 @@ func (g *group) sendBeat(to string, b *beat) {
 }
 
 // knows reports whether a member has just said that it has committed all that req would tell it. While nobody writes, the
-// library repeats the commit index of each shard to each member.
+// library repeats the commit index of each shard to each member. One with another term must get it: the library ignores the
+// terms in answers to heartbeats.
 func (g *group) knows(id string, req *raft.AppendEntriesRequest) bool {
 	if len(req.Entries) > 0 {
 		return false
@@ -80,7 +83,8 @@ func (g *group) knows(id string, req *raft.AppendEntriesRequest) bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	b := all.last[id]
-	return b != nil && time.Since(b.sent) < g.st.cfg.Election/3 && int(g.shard) < len(b.committed) && b.committed[g.shard] == req.PrevLogEntry
+	return b != nil && time.Since(b.sent) < g.st.cfg.Election/3 && int(g.shard) < min(len(b.committed), len(b.terms)) &&
+		b.committed[g.shard] == req.PrevLogEntry && b.terms[g.shard] == req.Term
 }
 
 func (st *Store) serveBeat(leader string, d *peer.Decoder) (answer peer.Message, err error) {
@@ -91,9 +95,9 @@ func (st *Store) serveBeat(leader string, d *peer.Decoder) (answer peer.Message,
 			st.groups[s].offer(&raft.AppendEntriesRequest{RPCHeader: header(leader), Term: term})
 		}
 	}
-	committed := make(positions, len(st.groups))
+	committed, terms := make(positions, len(st.groups)), make(positions, len(st.groups))
 	for s, g := range st.groups {
-		committed[s] = g.raft.CommitIndex()
+		committed[s], terms[s] = g.raft.CommitIndex(), g.raft.CurrentTerm()
 	}
-	return committed.append(answer), d.Err
+	return terms.append(committed.append(answer)), d.Err
 }
