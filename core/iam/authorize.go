@@ -119,6 +119,9 @@ func (e *evaluation) Values(key string) (values []string) {
 	return values
 }
 
+// rootPath follows the id of the organization in the path of every account. There are no organizational units.
+const rootPath = "/r-root/"
+
 // globalKey returns the value of a key that follows from the principal, the resource or the time. An empty value means that
 // the request does not have the key.
 func (e *evaluation) globalKey(key string) (value string, known bool) {
@@ -138,6 +141,10 @@ func (e *evaluation) globalKey(key string) (value string, known bool) {
 		return e.ResourceAccount, true
 	case "aws:principalorgid":
 		return when(p.AccountID != "" && !p.Anonymous, e.organization)
+	case "aws:principalorgpaths":
+		return when(p.AccountID != "" && !p.Anonymous, e.organization+rootPath)
+	case "aws:resourceorgpaths":
+		return when(e.ResourceAccount != "", e.organization+rootPath)
 	case "aws:resourceorgid":
 		return when(e.ResourceAccount != "", e.organization)
 	case "s3:resourceaccount":
