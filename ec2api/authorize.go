@@ -1,7 +1,6 @@
 package ec2api
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -203,13 +202,8 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]res
 			add(n.kind, id)
 		}
 	}
-	if c.Action == "RunInstances" {
-		s.launchDefaults(c, add)
-	}
-	if c.Action == "CreateSnapshots" {
-		if err := s.snapshotVolumes(ctx, c, add); err != nil {
-			return nil, err
-		}
+	if err := s.impliedResources(ctx, c, add); err != nil {
+		return nil, err
 	}
 	v, err := s.tags.View(ctx)
 	if err != nil {
@@ -259,30 +253,3 @@ func memberPrefixes(c *Call, list string) []string {
 }
 
 type resourceName struct{ kind, id string }
-
-// launchDefaults adds the default subnet and the default security group if the launch does not specify others.
-func (s *Server) launchDefaults(c *Call, add func(kind, id string)) {
-	named := len(c.form.Values("NetworkInterface.*.NetworkInterfaceId")) + len(c.form.Values("NetworkInterface.*.SubnetId"))
-	vpc := s.network.DefaultVPC(c.Account())
-	if c.form.Values("SubnetId") == nil && named == 0 && vpc != nil {
-		zone := cmp.Or(append(s.placementZones(c), "")...)
-		for _, sub := range s.network.Subnets(c.Account()) {
-			if sub.VPC == vpc.ID && sub.DefaultForZone && (zone == "" || sub.Zone == zone) {
-				add("subnet", sub.ID)
-				break
-			}
-		}
-	}
-	if len(c.form.Values("SecurityGroupId.*"))+len(c.form.Values("SecurityGroup.*"))+len(c.form.Values("NetworkInterface.*.SecurityGroupId.*")) > 0 ||
-		len(c.form.Values("NetworkInterface.*.NetworkInterfaceId")) > 0 {
-		return
-	}
-	for _, id := range append(c.form.Values("SubnetId"), c.form.Values("NetworkInterface.*.SubnetId")...) {
-		if sub := s.network.Subnet(id); sub != nil && sub.Account == c.Account() {
-			vpc = s.network.VPC(sub.VPC)
-		}
-	}
-	if vpc != nil {
-		add("security-group", vpc.DefaultGroup)
-	}
-}

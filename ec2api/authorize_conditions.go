@@ -153,7 +153,7 @@ func (s *Server) resourceFacts(ctx context.Context, c *Call, tagsOf func(id stri
 			set("subnetid", sub.ID)
 			set("availabilityzone", sub.Zone)
 		} else if r.id == "*" {
-			set("availabilityzone", s.placementZones(c)...)
+			set("availabilityzone", s.placementZone(c))
 			s.ofVPC(c, vpc)
 		}
 	case "security-group":
@@ -190,7 +190,9 @@ func (s *Server) resourceFacts(ctx context.Context, c *Call, tagsOf func(id stri
 		}
 	case "key-pair":
 		set("keypairname", r.id)
-		set("keypairtype", c.form.Values("KeyType")...)
+		if c.Action == "CreateKeyPair" {
+			set("keypairtype", cmp.Or(c.first("KeyType"), "rsa"))
+		}
 	}
 	c.origin.addFacts(r, set)
 	if strings.HasPrefix(c.Action, "Modify") {
@@ -215,29 +217,6 @@ func (s *Server) vpcOfTable(c *Call, id string) string {
 	return ""
 }
 
-// placementZones returns the names of the Availability Zones that a request specifies by name, by ID or by a subnet.
-func (s *Server) placementZones(c *Call) []string {
-	out := append(c.form.Values("Placement.AvailabilityZone"), c.form.Values("AvailabilityZone")...)
-	for _, id := range append(c.form.Values("Placement.AvailabilityZoneId"), c.form.Values("AvailabilityZoneId")...) {
-		for _, z := range s.network.Zones() {
-			if z.ID == id {
-				out = append(out, z.Name)
-			}
-		}
-	}
-	if sub := s.network.Subnet(cmp.Or(c.form.Get("SubnetId"), cmp.Or(c.form.Values("NetworkInterface.*.SubnetId")...))); out == nil && sub != nil && sub.Account == c.Account() {
-		return []string{sub.Zone}
-	}
-	return out
-}
-
-// ofVPC calls vpc with the VPC in which the request creates a resource.
-func (s *Server) ofVPC(c *Call, vpc func(string)) {
-	for _, id := range c.form.Values("VpcId") {
-		vpc(id)
-	}
-}
-
 // instanceFacts sets the condition keys of an existing instance. If id is "*", it sets those of the instances that the
 // request launches.
 func (s *Server) instanceFacts(ctx context.Context, c *Call, id string, set func(string, ...string)) {
@@ -248,18 +227,18 @@ func (s *Server) instanceFacts(ctx context.Context, c *Call, id string, set func
 		return
 	}
 	if id == "*" {
-		kind := c.form.Values("InstanceType")
-		if len(kind) == 0 {
-			kind = []string{compute.DefaultType}
-		}
-		set("instancetype", kind...)
+		set("instancetype", cmp.Or(c.first("InstanceType"), compute.DefaultType))
 		set("instanceprofile", s.requestedProfile(ctx, c))
-		set("availabilityzone", s.placementZones(c)...)
-		set("ebsoptimized", c.form.Values("EbsOptimized")...)
-		set("metadatahttptokens", c.form.Values("MetadataOptions.HttpTokens")...)
-		set("metadatahttpendpoint", c.form.Values("MetadataOptions.HttpEndpoint")...)
-		set("metadatahttpputresponsehoplimit", c.form.Values("MetadataOptions.HttpPutResponseHopLimit")...)
-		set("instancemetadatatags", c.form.Values("MetadataOptions.InstanceMetadataTags")...)
+		set("availabilityzone", s.placementZone(c))
+		set("ebsoptimized", strings.ToLower(cmp.Or(c.first("EbsOptimized"), "false")))
+		m := compute.MetadataOptions{
+			Tokens: c.first("MetadataOptions.HttpTokens"), Endpoint: c.first("MetadataOptions.HttpEndpoint"),
+			Tags: c.first("MetadataOptions.InstanceMetadataTags"),
+		}
+		// The launch itself fails for a bad number or image.
+		m.HopLimit, _ = strconv.Atoi(c.first("MetadataOptions.HttpPutResponseHopLimit"))
+		img, _ := s.cfg.Compute.Image(ctx, c.Account(), c.first("ImageId"))
+		metadataFacts(m.OrDefault(img), set)
 		return
 	}
 	i, err := s.cfg.Compute.Instance(ctx, c.Account(), id)
@@ -274,10 +253,14 @@ func (s *Server) instanceFacts(ctx context.Context, c *Call, id string, set func
 	set("instancetype", i.Type)
 	set("availabilityzone", i.Zone)
 	set("ebsoptimized", strconv.FormatBool(i.EBSOptimized))
-	set("instancemetadatatags", cmp.Or(i.Metadata.Tags, "disabled"))
-	set("metadatahttptokens", i.Metadata.Tokens)
-	set("metadatahttpendpoint", i.Metadata.Endpoint)
-	set("metadatahttpputresponsehoplimit", strconv.Itoa(i.Metadata.HopLimit))
+	metadataFacts(i.Metadata, set)
+}
+
+func metadataFacts(m compute.MetadataOptions, set func(string, ...string)) {
+	set("instancemetadatatags", cmp.Or(m.Tags, "disabled"))
+	set("metadatahttptokens", m.Tokens)
+	set("metadatahttpendpoint", m.Endpoint)
+	set("metadatahttpputresponsehoplimit", strconv.Itoa(m.HopLimit))
 }
 
 func (s *Server) interfaceFacts(c *Call, r *resource, set func(string, ...string), vpc func(string)) {
@@ -292,15 +275,7 @@ func (s *Server) interfaceFacts(c *Call, r *resource, set func(string, ...string
 		return
 	}
 	public := strings.ToLower(cmp.Or(c.form.Values(r.prefix + "AssociatePublicIpAddress")...))
-	subnet := cmp.Or(append(c.form.Values(r.prefix+"SubnetId"), c.form.Get("SubnetId"))...)
-	if subnet == "" && c.Action == "RunInstances" {
-		s.launchDefaults(c, func(kind, id string) {
-			if kind == "subnet" {
-				subnet = id
-			}
-		})
-	}
-	if sub := s.network.Subnet(subnet); sub != nil && sub.Account == c.Account() {
+	if sub := s.requestedSubnet(c, r.prefix); sub != nil {
 		vpc(sub.VPC)
 		set("subnet", s.arnOf(c.Account(), "subnet", sub.ID))
 		set("availabilityzone", sub.Zone)

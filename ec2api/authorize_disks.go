@@ -44,7 +44,7 @@ func (s *Server) volumeFacts(ctx context.Context, c *Call, r *resource, set func
 	var m compute.Mapping
 	if r.id == "*" {
 		m, err = s.requestedVolume(ctx, c, r)
-		set("availabilityzone", s.placementZones(c)...)
+		set("availabilityzone", s.placementZone(c))
 		set("kmskeyid", c.form.Values(r.prefix+"KmsKeyId")...)
 	} else {
 		v, err := s.cfg.Compute.Volume(ctx, c.Account(), r.id)

@@ -242,7 +242,7 @@ func (s *Service) model(v kv.View, account string, in *RunInput) (*Instance, *Im
 	}
 	i := &Instance{
 		Account: account, ClientToken: in.Token.Token, Image: img.ID, Type: t.Name, VCPUs: t.VCPUs, MemoryMiB: t.MemoryMiB,
-		Architecture: img.Architecture, RootName: img.RootName, Source: img.Source, UserData: in.UserData, Metadata: in.Metadata.orDefault(img),
+		Architecture: img.Architecture, RootName: img.RootName, Source: img.Source, UserData: in.UserData, Metadata: in.Metadata.OrDefault(img),
 		ShutdownBehavior: cmp.Or(in.ShutdownBehavior, "stop"), NoTerminate: in.NoTerminate, NoStop: in.NoStop, NoRecovery: in.NoRecovery, Monitoring: in.Monitoring,
 		EBSOptimized: in.EBSOptimized, CanHibernate: in.CanHibernate, State: Pending, Desired: Running, Boot: 1,
 	}

@@ -96,8 +96,8 @@ func (m MetadataOptions) check() error {
 	return nil
 }
 
-// orDefault fills empty fields with the defaults of the image.
-func (m MetadataOptions) orDefault(img *Image) MetadataOptions {
+// OrDefault fills empty fields with the defaults of the image.
+func (m MetadataOptions) OrDefault(img *Image) MetadataOptions {
 	set := func(s *string, v string) {
 		if *s == "" {
 			*s = v

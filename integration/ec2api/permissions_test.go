@@ -72,6 +72,8 @@ func TestPermissions(t *testing.T) {
 	const rootDisk = "&BlockDeviceMapping.1.DeviceName=/dev/sda1&BlockDeviceMapping.1.Ebs.VolumeSize="
 	const dataDisk = "&BlockDeviceMapping.2.DeviceName=/dev/sdf&BlockDeviceMapping.2.Ebs.VolumeSize="
 	const share = "ModifySnapshotAttribute&SnapshotId=snap-0123456789abcdef0"
+	const plain = "RunInstances&ImageId={image}&MinCount=1&MaxCount=1&InstanceType=t3.nano"
+	all := allow("ec2:*", "*")
 	blue := `"StringEquals": {"ec2:ResourceTag/Team": "blue"}`
 	for _, tc := range []struct {
 		name       string
@@ -102,6 +104,24 @@ func TestPermissions(t *testing.T) {
 			"TerminateInstances&InstanceId.1={stopped}": allowed,
 			"DescribeInstances":                         allowed,
 		}},
+		{"implied resources", []string{all, deny("ec2:*", "ARN:instance/* ARN:vpc/*"), deny("ec2:CreateNetworkInterface", "ARN:security-group/*")}, map[string]string{
+			"DetachVolume&VolumeId={volume}":                       denied,
+			"CreateSecurityGroup&GroupName=new&GroupDescription=d": denied,
+			"CreateNetworkInterface&SubnetId={subnet}":             denied,
+		}},
+		{"the default zone", []string{all, deny("ec2:*", "ARN:instance/* ARN:subnet/*", `"StringEquals": {"ec2:AvailabilityZone": "us-east-1a"}`)}, map[string]string{
+			plain: denied,
+			plain + "&Placement.AvailabilityZone=us-east-1b":   allowed,
+			"CreateSubnet&VpcId={vpc}&CidrBlock=10.0.200.0/24": denied,
+		}},
+		{"default values", []string{all, deny("ec2:*", "*", `"StringEquals": {"ec2:MetadataHttpTokens": "optional"}`),
+			deny("ec2:*", "*", `"StringEquals": {"ec2:KeyPairType": "rsa"}`)}, map[string]string{
+			plain: denied,
+			plain + "&MetadataOptions.HttpTokens=required": allowed,
+			"CreateKeyPair&KeyName=new":                    denied,
+			"CreateKeyPair&KeyName=new&KeyType=ed25519":    allowed,
+		}},
+		{"the organization", []string{allow("ec2:*", "*", `"ForAnyValue:StringLike": {"aws:PrincipalOrgPaths": "o-*/r-*/"}`)}, map[string]string{plain: allowed}},
 		{"launches of a type", []string{launchRights, allow("ec2:RunInstances", "ARN:instance/*", `"StringLike": {"ec2:InstanceType": "t3.*"}`)}, map[string]string{
 			run:                    allowed,
 			run + "&KeyName=there": allowed,
