@@ -92,6 +92,8 @@ type Driver interface {
 	// Disks returns the files that a machine has open, from the top layer down, by the serials of its disks. A machine that
 	// is off has none. The socket of an export counts as a file.
 	Disks(ctx context.Context, name string) (map[string][]string, error)
+	// DiskRequests returns how many reads and writes the guest has made on all its disks since its machine started.
+	DiskRequests(ctx context.Context, name string) (int64, error)
 	// FreezeDisks makes a machine that is on write to new layers, on all the disks at one instant. The Path of each is an
 	// empty layer, and the first of its Layers is the file written so far. It skips disks that have their Path already.
 	FreezeDisks(ctx context.Context, name string, disks []Disk) error

@@ -163,6 +163,9 @@ func (a *Agent) store(ctx context.Context, s *stack, f compute.Freeze) error {
 		if b.List, err = image.Blocks(ctx, d, chunk.Size, layers); err == nil {
 			b.Disk, err = s.openFrozen(ctx, d)
 		}
+		if err == nil && s.Instance != "" {
+			b.List = throttle(ctx, b.List, func() (int64, error) { return a.hv.DiskRequests(ctx, s.Instance) })
+		}
 		return b, err
 	})
 	if errors.Is(err, syscall.EIO) && s.Stalled != "" {

@@ -37,6 +37,20 @@ func (d *Driver) Disks(ctx context.Context, name string) (map[string][]string, e
 	return all, nil
 }
 
+// DiskRequests counts the reads and writes of a guest; see hypervisor.Driver.
+func (d *Driver) DiskRequests(ctx context.Context, name string) (int64, error) {
+	var n int64
+	err := d.on(ctx, "count disk requests of", name, func(l *lv.Libvirt, dom lv.Domain) error {
+		reads, _, writes, _, _, err := l.DomainBlockStats(dom, "")
+		n = reads + writes
+		return err
+	})
+	if err != nil {
+		return 0, err
+	}
+	return n, nil
+}
+
 // filesOf returns the files of a disk, from the top down.
 func filesOf(x *lx.DomainDisk) (files []string) {
 	if path := pathOf(x.Source); path != "" {

@@ -38,6 +38,7 @@ func TestDiskSpeed(t *testing.T) {
 	fill := func(v string) { m.do(t, "diskload fill "+node(v)+" 256 1") }
 	fill("raw")
 	fill(v)
+	idle := map[string]float64{}
 	for _, uploading := range []bool{false, true} {
 		for _, load := range []string{"read %s 4 1", "read %s 4 16", "read %s 1024 1", "write %s 4 1", "write %s 4 16", "write %s 1024 1"} {
 			wait, when := func() { time.Sleep(*idleFor) }, "idle, want 0.95"
@@ -49,6 +50,11 @@ func TestDiskSpeed(t *testing.T) {
 			began := time.Now()
 			ours, theirs := m.compare(t, fmt.Sprintf(load, node(v)), wait)
 			when = fmt.Sprintf("%.1f s %s", time.Since(began).Seconds(), when)
+			if uploading { // an upload slows the raw file too, which the ratio hides
+				when += fmt.Sprintf("; %.2f of the raw file when idle", ours/idle[load])
+			} else {
+				idle[load] = theirs
+			}
 			m.noLeaks(t) // the layers are merged
 			t.Logf("%-28s %6.0f/s, raw %6.0f/s: %.2f (%s)", fmt.Sprintf(load, "(KiB, depth)"), ours, theirs, ours/theirs, when)
 		}
