@@ -64,6 +64,8 @@ type Store struct {
 	mark   *syncmark.FS // used by the guard
 	shards []*shard
 
+	compactions *scheduler
+
 	gate     gate          // counts running operations and open views
 	closed   chan struct{} // closed when Close begins
 	closing  sync.Once
@@ -135,9 +137,12 @@ func (st *Store) open() error {
 	if err := setOptionsAside(cfg.FS, cfg.Dir, opts, st.log); err != nil {
 		return err
 	}
+	st.compactions = newScheduler()
+	opts.Experimental.CompactionScheduler = st.compactions
 	if st.db, err = pebble.Open(cfg.Dir, opts); err != nil {
 		return err
 	}
+	st.compactions.start()
 	if err := st.mark.Opened(); err != nil {
 		return err
 	}
@@ -216,7 +221,23 @@ func (st *Store) Close() error {
 	return st.closeErr
 }
 
+// flushLongLog spares the next start the replay of a long log. If the flush fails or takes long, the log still has everything.
+func (st *Store) flushLongLog() {
+	const longLog = 512 << 10
+	if st.guard.failure() != nil || st.space.low.Load() || st.db.Metrics().WAL.Size < longLog {
+		return
+	}
+	if flushed, err := st.db.AsyncFlush(); err == nil {
+		select {
+		case <-flushed:
+		case <-time.After(time.Second):
+		}
+	}
+}
+
 func (st *Store) closeFiles() error {
+	st.compactions.Unregister() // Pebble's Close would wait for those that the flush sets off
+	st.flushLongLog()
 	failed := st.guard.failure() != nil
 	err := st.db.Close()
 	if failed {

@@ -1,0 +1,83 @@
+package local
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// scheduler is a pebble.CompactionScheduler. Like Pebble's own, it runs as many compactions as Pebble allows, but none before
+// start is called. pebble.Open (v2.1.7) waits for every compaction that the replay of the log sets off, however large.
+type scheduler struct {
+	db      pebble.DBForCompaction
+	running atomic.Int64
+	changed chan struct{}
+	stop    chan struct{}
+	stopped sync.Once
+	task    sync.WaitGroup
+}
+
+func newScheduler() *scheduler {
+	return &scheduler{changed: make(chan struct{}, 1), stop: make(chan struct{})}
+}
+
+// start lets compactions run until the database is closed.
+func (s *scheduler) start() {
+	s.task.Go(func() {
+		tick := time.NewTicker(time.Second) // Pebble does not report every change of what it allows
+		defer tick.Stop()
+		for {
+			select {
+			case <-s.stop:
+				return
+			case <-s.changed:
+			case <-tick.C:
+			}
+			s.grant()
+		}
+	})
+}
+
+// grant starts the compactions that are waiting and allowed.
+func (s *scheduler) grant() {
+	for range s.db.GetAllowedWithoutPermission() - int(s.running.Load()) {
+		if waiting, _ := s.db.GetWaitingCompaction(); !waiting || !s.db.Schedule(s) {
+			return
+		}
+		s.running.Add(1)
+	}
+}
+
+func (s *scheduler) notify() {
+	select {
+	case s.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (s *scheduler) Register(_ int, db pebble.DBForCompaction) { s.db = db }
+func (s *scheduler) UpdateGetAllowedWithoutPermission()        { s.notify() }
+
+// Unregister stops starting compactions. It may be called several times.
+func (s *scheduler) Unregister() {
+	s.stopped.Do(func() { close(s.stop) })
+	s.task.Wait()
+}
+
+// TrySchedule leaves every compaction to grant.
+func (s *scheduler) TrySchedule() (bool, pebble.CompactionGrantHandle) {
+	s.notify()
+	return false, nil
+}
+
+// Done and the methods after it implement pebble.CompactionGrantHandle.
+func (s *scheduler) Done() {
+	s.running.Add(-1)
+	s.notify()
+}
+
+func (s *scheduler) Started()                                          {}
+func (s *scheduler) MeasureCPU(pebble.CompactionGoroutineKind)         {}
+func (s *scheduler) CumulativeStats(pebble.CompactionGrantHandleStats) {}
