@@ -330,8 +330,10 @@ func (f *fixture) quiet() {
 	t := f.t
 	t.Helper()
 	built, _ := actions(t)
+	constant := emptyActions(t)
+	constant["DescribeInstanceTypes"], constant["DescribeInstanceTypeOfferings"] = true, true
 	for _, a := range built {
-		if strings.HasPrefix(a, "Describe") {
+		if strings.HasPrefix(a, "Describe") && !constant[a] {
 			if reply, _ := f.ask(t, f.owner, "Action="+a); reply.Status == 200 {
 				f.looks = append(f.looks, "Action="+a)
 			}
