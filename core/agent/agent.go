@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -144,7 +143,7 @@ type Agent struct {
 	leased  atomic.Bool // this process has renewed the lease
 	adopted atomic.Bool // the queue may be given work
 
-	rebooted bool            // the host was rebooted since the last registration, so its machines are to be started again
+	rebooted atomic.Bool     // the host was rebooted, and has yet to start machines again
 	life     context.Context // done when the agent closes; for work that several callers wait for
 	stop     context.CancelFunc
 	work     sync.WaitGroup
@@ -221,6 +220,7 @@ func Open(ctx context.Context, c Config) (_ *Agent, err error) {
 	a.work.Go(func() { a.followNetwork(background) })
 	a.work.Go(func() { a.sweepPeriodically(background) })
 	a.work.Go(func() { a.watchMirrors(background) })
+	a.work.Go(func() { a.finishBoot(background) })
 	return a, nil
 }
 
@@ -269,7 +269,7 @@ func (a *Agent) registerHost(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	a.rebooted = before.BootID != "" && before.BootID != h.BootID
+	a.rebooted.Store(before.BootID != "" && before.BootID != h.BootID)
 	a.log.Info("host", "id", h.ID, "hypervisor", have.Version, "execution", have.Accel, "vcpus", h.VCPUs, "memory_mib", h.MemoryMiB)
 	return nil
 }
@@ -280,15 +280,6 @@ func architecture(name string) string {
 		return "arm64"
 	}
 	return name
-}
-
-// bootID returns the kernel's boot ID, which changes with every boot, or an empty string if it cannot be read.
-func bootID() string {
-	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSpace(string(b))
 }
 
 func (a *Agent) instancesDir() string { return filepath.Join(a.cfg.Folder, "instances") }

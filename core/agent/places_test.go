@@ -31,6 +31,8 @@ type host struct {
 	driver  *slowStarts
 	who     iam.Principal
 	image   string
+	config  agent.Config
+	agent   *agent.Agent
 }
 
 // slowStarts is a driver whose machines come up once they are let.
@@ -129,13 +131,19 @@ func newHost(t *testing.T, parallel int) *host {
 	}
 	t.Cleanup(func() { h.must(driver.Close()) })
 	h.driver = &slowStarts{Driver: driver, begun: make(chan string, 100), let: make(chan struct{})}
-	a, err := agent.Open(ctx, agent.Config{
+	h.config = agent.Config{
 		Host: "host-1", Zones: []string{"us-east-1a"}, Region: "us-east-1", Folder: t.TempDir(), Store: store, Compute: h.compute,
 		Network: nets, Hypervisor: h.driver, Logger: log, Kind: "test", VCPUs: 100, MemoryMiB: 1 << 20, Parallel: parallel,
-	})
-	h.must(err)
-	t.Cleanup(func() { h.must(a.Close()) })
+	}
+	h.open()
+	t.Cleanup(func() { h.must(h.agent.Close()) })
 	return h
+}
+
+func (h *host) open() {
+	a, err := agent.Open(h.Context(), h.config)
+	h.must(err)
+	h.agent = a
 }
 
 func (h *host) must(err error) {
@@ -255,4 +263,32 @@ func (d *slowStarts) failWith(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.fail = err
+}
+
+// The instances of a host start again after its boot, also if the first agent ends before it has started them.
+func TestBootIsInterrupted(t *testing.T) {
+	h, ctx := newHost(t, 1), t.Context()
+	id := h.launch(1)[0]
+	h.become(compute.Running, id)
+	h.must(errors.Join(h.agent.Close(), h.driver.Destroy(ctx, id), h.driver.Undefine(ctx, id), h.compute.HostBooted(ctx, "host-1", "earlier")))
+	h.driver.set(true)
+	h.open()
+	<-h.driver.begun
+	h.must(h.agent.Close())
+	h.driver.set(false)
+	h.open()
+	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		stored, err := h.compute.Host(ctx, "host-1")
+		h.must(err)
+		m, err := h.driver.Get(ctx, id)
+		if m.State == hypervisor.StateRunning && stored.BootID != "earlier" {
+			break
+		}
+		if time.Now().After(deadline) {
+			t.Fatalf("machine %+v, %v; boot %s", m, err, stored.BootID)
+		}
+	}
+	_, err := h.compute.Terminate(ctx, h.who.AccountID, []string{id})
+	h.must(err)
+	h.become(compute.Terminated, id)
 }

@@ -131,8 +131,8 @@ func (a *Agent) checkRunning(ctx context.Context, i *compute.Instance, m *hyperv
 func (a *Agent) reportStopped(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
 	s := compute.Observation{Seen: compute.SeenDestroyed}
 	reason := hypervisor.ReasonDestroyed
-	restart := a.rebooted && i.State == compute.Running && !i.NoRecovery
-	if a.rebooted && i.NoRecovery {
+	restart := a.rebooted.Load() && i.State == compute.Running && !i.NoRecovery
+	if a.rebooted.Load() && i.NoRecovery {
 		s.Text = "The host was restarted, and automatic recovery is disabled"
 	}
 	if m != nil {

@@ -1,6 +1,7 @@
 package compute
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ const (
 )
 
 // SetHost stores the capacity and the state of a host. It returns what was stored before, with an empty ID if the host is
-// new.
+// new. A stored BootID stays until [Service.HostBooted].
 func (s *Service) SetHost(ctx context.Context, h Host) (before Host, err error) {
 	if h.ID == "" || strings.ContainsAny(h.ID, "/\x00") {
 		return Host{}, fmt.Errorf("compute: host id %q", h.ID)
@@ -40,6 +41,7 @@ func (s *Service) SetHost(ctx context.Context, h Host) (before Host, err error) 
 		}
 		h := h
 		h.Cordoned, h.Draining, h.Removed, h.Drained, h.Lost = before.Cordoned, before.Draining, before.Removed, before.Drained, before.Lost
+		h.BootID = cmp.Or(before.BootID, h.BootID)
 		if before.State == HostLost {
 			h.State = HostLost
 		}
@@ -68,6 +70,11 @@ func (s *Service) changeHost(ctx context.Context, id string, f func(*Host)) erro
 		}
 		return nil
 	})
+}
+
+// HostBooted records that a host has started the instances again that ran before its boot.
+func (s *Service) HostBooted(ctx context.Context, id, bootID string) error {
+	return s.changeHost(ctx, id, func(h *Host) { h.BootID = bootID })
 }
 
 // CordonHost says whether a host is closed for further instances. It ends a drain; moves that have begun go on.
