@@ -30,7 +30,7 @@ const (
 
 // The kinds of requests. The numbers are part of the protocol.
 const (
-	opPing   = 1
+	opPing   = 1 // fails if a file is gone that this connection has made durable
 	opList   = 2 // answers names and sizes
 	opSums   = 3 // answers the offset of the next data after a stretch, and the SHA-256 of each of its blocks
 	opWrite  = 4
@@ -56,6 +56,7 @@ func (r request) append(m peer.Message) peer.Message {
 // Serve keeps the files as the [Set] at the other end says, until the connection ends or a request fails.
 func (f Files) Serve(c *peer.Conn) (err error) {
 	var frame, answer []byte
+	kept := map[string]bool{}
 	for {
 		if err := c.Send(answer); err != nil { // the first one accepts the connection
 			return err
@@ -70,6 +71,18 @@ func (f Files) Serve(c *peer.Conn) (err error) {
 		}
 		if answer, err = f.do(r); err != nil {
 			return err
+		}
+		switch r.op {
+		case opFlush, opPut:
+			kept[r.name] = true
+		case opRemove:
+			delete(kept, r.name)
+		case opPing:
+			for name := range kept {
+				if _, err := os.Stat(filepath.Join(f.Dir, name)); err != nil {
+					return err
+				}
+			}
 		}
 	}
 }

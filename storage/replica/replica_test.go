@@ -73,7 +73,7 @@ func (p *pair) restart() {
 }
 
 // sync records "in sync" and gives the set the answer told.
-func (p *pair) sync(ctx context.Context, told error) error {
+func (p *pair) sync(ctx context.Context, told error, equal ...string) error {
 	p.cut()
 	life, cancel := context.WithCancel(ctx)
 	p.cut = func() {
@@ -85,7 +85,7 @@ func (p *pair) sync(ctx context.Context, told error) error {
 	if err != nil {
 		return err
 	}
-	return p.Sync(ctx, c, nil, func(context.Context) error {
+	return p.Sync(ctx, c, equal, func(context.Context) error {
 		p.inSync.Store(true)
 		return told
 	})
@@ -221,4 +221,17 @@ func TestOtherNamesAreRefused(t *testing.T) {
 			t.Errorf("%q: error %v, files %v", name, err, all)
 		}
 	}
+}
+
+// A file that the copy has lost is missed without a write, and sent again though it was sent before.
+func TestCopyLosesFile(t *testing.T) {
+	p, ctx := newPair(t), t.Context()
+	check(t, errors.Join(p.sync(ctx, nil), p.Put(ctx, "v.1", nil), p.Remove(ctx, "v.1")))
+	before := p.InSync()
+	check(t, os.Remove(filepath.Join(p.second.Dir, "v.0")))
+	if after := p.InSync(); !before || after {
+		t.Fatalf("in sync before: %v, after: %v", before, after)
+	}
+	check(t, p.sync(ctx, nil, "v.0"))
+	p.wantEqual(t)
 }

@@ -19,7 +19,7 @@ var errDisconnected = errors.New("replica: the copy was disconnected")
 
 // Sync makes the copy at the other end of c, which calls [Files.Serve], equal to the files and durable, while changes go on.
 // Only blocks that differ are sent. Then it calls inSync to record that. The set keeps c, and closes it. The content of the files
-// named in equal is not compared.
+// named in equal is not compared if the copy has them in their size.
 func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync func(context.Context) error) error {
 	if err := s.connect(ctx, c); err != nil {
 		c.Close()
@@ -33,14 +33,17 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync fun
 			return f()
 		})
 	}
-	var sizes map[string]int64
+	var sizes, had map[string]int64
 	err := step(func() (err error) {
-		sizes, err = s.mendSizes(ctx)
+		sizes, had, err = s.mendSizes(ctx)
 		return err
 	})
 	data := make([]byte, stretchSize)
 	for name, size := range sizes {
-		for at := int64(0); at < size && err == nil && !slices.Contains(equal, name); {
+		if had[name] == size && slices.Contains(equal, name) {
+			continue
+		}
+		for at := int64(0); at < size && err == nil; {
 			err = step(func() (err error) {
 				at, err = s.mendStretch(ctx, name, data, at, size)
 				return err
@@ -84,14 +87,13 @@ func (s *Set) mend(ctx context.Context, r request) error {
 	return err
 }
 
-// mendSizes gives the copy the same names and sizes, and returns them.
-func (s *Set) mendSizes(ctx context.Context) (map[string]int64, error) {
-	mine, err := s.files.sizes()
-	if err != nil {
-		return nil, err
+// mendSizes gives the copy the same names and sizes, and returns them and those that it had.
+func (s *Set) mendSizes(ctx context.Context) (mine, theirs map[string]int64, err error) {
+	if mine, err = s.files.sizes(); err != nil {
+		return nil, nil, err
 	}
 	list, err := s.ask(request{op: opList})
-	theirs := map[string]int64{}
+	theirs = map[string]int64{}
 	for d := (peer.Decoder{Rest: list}); len(d.Rest) > 0; err = d.Err {
 		name := string(d.Bytes())
 		theirs[name] = int64(d.Uint())
@@ -106,7 +108,7 @@ func (s *Set) mendSizes(ctx context.Context) (map[string]int64, error) {
 			err = s.mend(ctx, request{op: opResize, name: name, length: size})
 		}
 	}
-	return mine, err
+	return mine, theirs, err
 }
 
 // mendStretch sends the blocks of a stretch that differ, and returns the offset of the next one in which either has data.
