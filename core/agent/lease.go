@@ -121,6 +121,9 @@ func (a *Agent) thaw(ctx context.Context) error {
 		switch err = a.fence.Guard(ctx, pid, func() error { return a.mayRun(ctx, id) }); {
 		case err == nil:
 			a.log.Warn("a guest was paused while the host had no lease, and runs again", "instance", id)
+			if a.adopted.Load() { // it may also wait for its disk
+				a.queue.addNow(id)
+			}
 		case errors.Is(err, errTaken):
 			a.log.Warn("an instance was taken from this host while it had no lease; its paused guest is ended", "instance", id)
 			if now, _ := a.hv.Process(id); now == pid {

@@ -50,6 +50,9 @@ func (a *Agent) migrate(ctx context.Context, i *compute.Instance, plain []*compu
 	if _, err := c.Receive(nil); err != nil {
 		return err
 	}
+	if err := os.WriteFile(a.migratedPath(i.ID), nil, 0o600); err != nil {
+		return err
+	}
 	if err := a.hv.Migrate(ctx, i.ID, &frames{c: c}); err != nil {
 		return err
 	}
@@ -127,24 +130,24 @@ func (a *Agent) processor(ctx context.Context) (string, error) {
 	return all, err
 }
 
-// arrivedPath returns the path of a file that says that the machine of an instance came from a migration. Its memory fits the
-// disks only if that very migration brought the instance here, which is then running, not pending.
-func (a *Agent) arrivedPath(id string) string { return filepath.Join(a.dir(id), "arrived") }
+// migratedPath returns the path of a file that says that the machine of an instance is an end of a migration. The other
+// end may have written since. So its memory must not be used for a new start, when the instance is pending.
+func (a *Agent) migratedPath(id string) string { return filepath.Join(a.dir(id), "arrived") }
 
-// dropArrived ends a migration to this host and removes its machine. It reports whether there was one.
-func (a *Agent) dropArrived(ctx context.Context, id string) (bool, error) {
+// dropMigrated ends a migration to this host, and removes a machine that was part of one. It reports whether there was one.
+func (a *Agent) dropMigrated(ctx context.Context, id string) (bool, error) {
 	release, err := a.copies.role.acquire(ctx, nil, id)
 	if err != nil {
 		return false, err
 	}
 	defer release()
-	if !exists(a.arrivedPath(id)) {
+	if !exists(a.migratedPath(id)) {
 		return false, nil
 	}
 	if err := errors.Join(a.removeMachine(ctx, id), a.unplug(ctx, id)); err != nil {
 		return true, err
 	}
-	return true, removeFile(a.arrivedPath(id))
+	return true, removeFile(a.migratedPath(id))
 }
 
 // ServeMigration is the handler of peer.Migrate.
@@ -210,7 +213,7 @@ func (a *Agent) arrive(ctx context.Context, c *peer.Conn, i *compute.Instance) e
 func (a *Agent) prepareArrival(ctx context.Context, i *compute.Instance) (*hypervisor.Spec, error) {
 	spec := newSpec(i)
 	spec.ConsoleLog, spec.LateDisks = a.consolePath(i.ID), true
-	err := errors.Join(a.removeMachine(ctx, i.ID), a.unplug(ctx, i.ID), a.makeDir(i.ID), os.WriteFile(a.arrivedPath(i.ID), nil, 0o600),
+	err := errors.Join(a.removeMachine(ctx, i.ID), a.unplug(ctx, i.ID), a.makeDir(i.ID), os.WriteFile(a.migratedPath(i.ID), nil, 0o600),
 		a.setBoot(ctx, &i.Source, spec))
 	if err != nil {
 		return nil, err

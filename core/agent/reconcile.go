@@ -284,7 +284,7 @@ func (a *Agent) terminate(ctx context.Context, i *compute.Instance, m *hyperviso
 
 // clear removes everything of an instance from the host except its volumes.
 func (a *Agent) clear(ctx context.Context, id string, m *hypervisor.Machine) error {
-	if _, err := a.dropArrived(ctx, id); err != nil {
+	if _, err := a.dropMigrated(ctx, id); err != nil {
 		return err
 	}
 	if on(m) {

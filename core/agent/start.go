@@ -14,7 +14,7 @@ import (
 // start starts the machine of an instance and reports it as running. It skips the steps that an earlier try completed.
 func (a *Agent) start(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
 	if i.State == compute.Pending {
-		if dropped, err := a.dropArrived(ctx, i.ID); err != nil {
+		if dropped, err := a.dropMigrated(ctx, i.ID); err != nil {
 			return err
 		} else if dropped {
 			m = nil
