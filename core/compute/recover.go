@@ -98,15 +98,24 @@ func (c *change) takeOver(i *Instance) (ok bool, err error) {
 	return true, c.moveVolumes(i, from, to, true)
 }
 
-// RecoveryHosts returns where instances would start if their host were lost now, by their ids.
+// RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would find no
+// room are left out.
 func (s *Service) RecoveryHosts(ctx context.Context, instances []*Instance) (map[string]string, error) {
 	hosts := map[string]string{}
-	return hosts, s.view(ctx, func(v kv.View) (err error) {
+	return hosts, s.view(ctx, func(v kv.View) error {
+		c := s.begin(v, new(kv.Batch), "")
 		for _, i := range instances {
-			if i.Fenced || i.State == Stopped {
-				if hosts[i.ID], err = s.begin(v, new(kv.Batch), i.Account).recoveryHost(i); ignoreAbsent(err) != nil {
-					return err
-				}
+			if !i.Fenced && i.State != Stopped {
+				continue
+			}
+			to, err := c.recoveryHost(i)
+			if ignoreAbsent(err) != nil {
+				return err
+			}
+			free := *i
+			free.Placement = Placement{} // a recovery overrides it
+			if to != "" && (i.Desired != Running || i.MoveTo == to || c.reserve(&free, to, nil) == nil) {
+				hosts[i.ID] = to
 			}
 		}
 		return nil

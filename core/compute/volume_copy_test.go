@@ -65,3 +65,25 @@ func TestStaleOrPromoted(t *testing.T) {
 		t.Errorf("the former mirror is not told: %v, %v", left, err)
 	}
 }
+
+// An instance counts as recoverable only while the host of its mirror has room for it.
+func TestRecoveryNeedsRoom(t *testing.T) {
+	c, ctx := openHosts(t, 1), t.Context()
+	in := c.input(1, 1)
+	in.VolumeTags = tags.Set{{Key: compute.MirrorTag, Value: "true"}}
+	res, err := c.Run(ctx, c.who, in)
+	noError(t, err)
+	i := res.Instances[0]
+	second := c.copyRoot(t, i).Second
+	noError(t, c.Report(ctx, i.Account, i.ID, compute.Observation{Seen: compute.SeenFenced, Boot: i.Boot}))
+	bound, err := c.Bound(ctx, i.Host)
+	noError(t, err)
+	if to, err := c.RecoveryHosts(ctx, bound); err != nil || to[i.ID] != second {
+		t.Errorf("with room: %v, %v", to, err)
+	}
+	_, err = c.Run(ctx, c.who, c.input(2, 2))
+	noError(t, err)
+	if to, err := c.RecoveryHosts(ctx, bound); err != nil || len(to) > 0 {
+		t.Errorf("without room: %v, %v", to, err)
+	}
+}
