@@ -25,6 +25,15 @@ func TailConsole(path string, max int) ([]byte, error) {
 	return tail, nil
 }
 
+// SeedConsole makes output the older part of a console log, which a machine may have open.
+func SeedConsole(path string, output []byte) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Close(), os.WriteFile(path+".0", output, 0o600))
+}
+
 // RemoveConsole removes a console log and its rotated parts.
 func RemoveConsole(path string) error {
 	var errs []error

@@ -61,7 +61,7 @@ type Config struct {
 	Disks   bool // whether machines have disks; test instances have none
 	Objects Objects
 	Logger  *slog.Logger
-	// Call begins a call of [Agent.ServeCopy] or [Agent.ServeMigration] on another host.
+	// Call begins a call of [Agent.ServeCopy], [Agent.ServeFolder] or [Agent.ServeMigration] on another host.
 	Call func(ctx context.Context, host string, m peer.Method, request []byte) (*peer.Conn, error)
 	// Kind is the name of the hypervisor: libvirt or test.
 	Kind string

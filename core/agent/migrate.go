@@ -38,11 +38,7 @@ func (a *Agent) migrate(ctx context.Context, i *compute.Instance, plain []*compu
 	}
 	ctx, cancel := context.WithTimeout(ctx, migrationLimit+time.Duration(i.MemoryMiB>>10)*migrationPerGiB)
 	defer cancel()
-	processor, err := a.processor(ctx)
-	if err != nil {
-		return err
-	}
-	c, err := a.cfg.Call(ctx, i.MoveTo, peer.Migrate, peer.Message{}.Bytes([]byte(i.ID)).Uint(uint64(i.MoveNumber)).Bytes([]byte(processor)))
+	c, err := a.callTarget(ctx, peer.Migrate, i)
 	if err != nil {
 		return err
 	}
@@ -150,8 +146,22 @@ func (a *Agent) dropMigrated(ctx context.Context, id string) (bool, error) {
 	return true, removeFile(a.migratedPath(id))
 }
 
+// callTarget begins a call on the host that an instance moves to.
+func (a *Agent) callTarget(ctx context.Context, m peer.Method, i *compute.Instance) (*peer.Conn, error) {
+	processor, err := a.processor(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return a.cfg.Call(ctx, i.MoveTo, m, peer.Message{}.Bytes([]byte(i.ID)).Uint(uint64(i.MoveNumber)).Bytes([]byte(processor)))
+}
+
 // ServeMigration is the handler of peer.Migrate.
 func (a *Agent) ServeMigration(_ context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+	return a.serveMove(c, request, a.arrive)
+}
+
+// serveMove answers callTarget by f, if the store says that the instance moves here.
+func (a *Agent) serveMove(c *peer.Conn, request []byte, f func(context.Context, *peer.Conn, *compute.Instance) error) ([]byte, error) {
 	d := peer.Decoder{Rest: request}
 	id, number, theirs := string(d.Bytes()), d.Uint(), string(d.Bytes())
 	if d.Err != nil || !validID(id) {
@@ -170,19 +180,19 @@ func (a *Agent) ServeMigration(_ context.Context, c *peer.Conn, request []byte) 
 			return errors.Join(err, unknown)
 		case i == nil || i.Host != c.Member() || uint64(i.MoveNumber) != number:
 			return fmt.Errorf("agent: %s is not expected from %s", id, c.Member())
-		case mine != theirs:
+		case mine != theirs && (i.State == compute.Running || i.Hibernated):
 			return errors.New("the processors of the two hosts differ")
 		}
-		if err = a.arrive(ctx, c, i); err != nil {
-			a.log.Warn("a migration to this host has failed", "instance", id, "err", err)
-		}
-		return err
+		return f(ctx, c, i)
 	})
 }
 
 // arrive starts the machine of an instance, paused, from the state that its host sends.
-func (a *Agent) arrive(ctx context.Context, c *peer.Conn, i *compute.Instance) error {
+func (a *Agent) arrive(ctx context.Context, c *peer.Conn, i *compute.Instance) (err error) {
 	defer func() {
+		if err != nil {
+			a.log.Warn("a migration to this host has failed", "instance", i.ID, "err", err)
+		}
 		a.copies.mu.Lock()
 		defer a.copies.mu.Unlock()
 		for _, id := range volumesOf(i) {

@@ -59,7 +59,7 @@ func (a *Agent) move(ctx context.Context, i *compute.Instance, m *hypervisor.Mac
 }
 
 func sameMove(a, b *compute.Instance) bool {
-	return a.MoveTo == b.MoveTo && a.Boot == b.Boot && a.State == b.State && slices.Equal(a.Disks, b.Disks)
+	return a.MoveTo == b.MoveTo && a.Boot == b.Boot && a.State == b.State && a.Hibernated == b.Hibernated && slices.Equal(a.Disks, b.Disks)
 }
 
 // pause waits without a slot of the queue.
@@ -112,6 +112,9 @@ func (a *Agent) tryMove(ctx context.Context, i *compute.Instance) error {
 	} else {
 		err = a.sendLast(ctx, plain, nil)
 	}
+	if err == nil {
+		err = a.sendFolder(ctx, i)
+	}
 	if err != nil {
 		return err
 	}
@@ -161,5 +164,5 @@ func (a *Agent) receive(ctx context.Context, i *compute.Instance, m *hypervisor.
 	if m == nil || i.State == compute.Running {
 		return nil
 	}
-	return a.clear(ctx, i.ID, m)
+	return errors.Join(a.removeMachine(ctx, i.ID), a.unplug(ctx, i.ID)) // its folder may have arrived
 }

@@ -43,9 +43,6 @@ func (c *change) recoveryHost(i *Instance) (host string, err error) {
 
 // immovable returns why the volumes of an instance cannot go to another host; "" if they can.
 func (c *change) immovable(i *Instance) (string, error) {
-	if i.Hibernated {
-		return "it is hibernated", nil
-	}
 	all, err := c.volumesOf(i)
 	for _, d := range all {
 		switch {

@@ -38,6 +38,7 @@ const (
 	Status  Method = 6  // what a member says about itself
 	Console Method = 7  // the console of an instance
 	Display Method = 8  // a screenshot of an instance
+	Folder  Method = 9  // the console and saved memory of an instance that moves
 	Copy    Method = 10 // the copy of a volume
 	Migrate Method = 11 // a running machine
 	methods        = 12

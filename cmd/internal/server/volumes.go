@@ -22,6 +22,7 @@ func (s *Server) callHost(ctx context.Context, host string, m peer.Method, reque
 func (s *Server) serveHosts(n *peer.Node) {
 	n.Handle(peer.Copy, s.byAgent((*agent.Agent).ServeCopy))
 	n.Handle(peer.Migrate, s.byAgent((*agent.Agent).ServeMigration))
+	n.Handle(peer.Folder, s.byAgent((*agent.Agent).ServeFolder))
 }
 
 // byAgent returns a handler that passes calls to the agent, once that is open.
