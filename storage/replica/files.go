@@ -164,6 +164,8 @@ var errFlush = errors.New("replica: flush")
 
 func flushData(file *os.File) error {
 	if err := unix.Fdatasync(int(file.Fd())); err != nil {
+		// Linux keeps the pages that it could not write, as clean ones. The next comparison must not find them.
+		_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED)
 		return fmt.Errorf("%w %s: %w", errFlush, file.Name(), err)
 	}
 	return nil
