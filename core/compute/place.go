@@ -126,6 +126,11 @@ func (c *change) placeStart(i *Instance) error {
 		return err
 	}
 	i.MoveTo = ""
+	if own.Lease > 0 && !i.NoRecovery { // no guest runs yet, so it can be recovered even if its host is dead by now
+		if i.Fenced, err = c.mirrored(i); err != nil {
+			return err
+		}
+	}
 	if own.Expired {
 		own.unchanged(c.b)
 		if ok, err := c.takeOver(i); ok || err != nil {

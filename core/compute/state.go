@@ -229,8 +229,9 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 		i.enter(Stopped, now)
 		i.Ran = true
 		if i.Restart {
+			fenced := i.Fenced
 			_, _ = i.start(now) // a stopped instance can always start
-			i.TransText = ReasonScheduledStop
+			i.Fenced, i.TransText = fenced, ReasonScheduledStop
 		}
 		return true
 	case Pending, Running:

@@ -2,6 +2,7 @@ package compute_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -85,5 +86,26 @@ func TestRecoveryNeedsRoom(t *testing.T) {
 	noError(t, err)
 	if to, err := c.RecoveryHosts(ctx, bound); err != nil || len(to) > 0 {
 		t.Errorf("without room: %v, %v", to, err)
+	}
+}
+
+// An instance with mirrors does not wait for a host that has died just before its start.
+func TestStartOnDeadHost(t *testing.T) {
+	t.Parallel()
+	c, ctx := openHosts(t, 1), t.Context()
+	in := c.input(1, 1)
+	in.VolumeTags = tags.Set{{Key: compute.MirrorTag, Value: "true"}}
+	res, err := c.Run(ctx, c.who, in)
+	noError(t, err)
+	i := res.Instances[0]
+	second := c.copyRoot(t, i).Second
+	noError(t, c.Report(ctx, i.Account, i.ID, compute.Observation{Seen: compute.SeenShutdown, Boot: i.Boot}))
+	noError(t, c.RenewLease(ctx, i.Host, time.Second, true))
+	_, err = c.Start(ctx, i.Account, []string{i.ID})
+	noError(t, err)
+	for end := time.Now().Add(time.Minute); i.Host != second; time.Sleep(50 * time.Millisecond) {
+		if i, err = c.Instance(ctx, i.Account, i.ID); err != nil || time.Now().After(end) {
+			t.Fatalf("%+v, %v", i, err)
+		}
 	}
 }
