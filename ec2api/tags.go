@@ -24,10 +24,13 @@ func (s *Server) createTags(ctx context.Context, c *Call, in *model.CreateTagsRe
 	for i := range in.Tags {
 		list[i] = tags.Tag{Key: model.Val(in.Tags[i].Key), Value: model.Val(in.Tags[i].Value)}
 	}
-	if err := s.cfg.Compute.CheckMirrorTag(ctx, c.Account(), in.Resources, list); err != nil {
+	if err := s.cfg.Compute.ApplyMirrorTag(ctx, c.Account(), in.Resources, list, true); err != nil {
 		return nil, err
 	}
 	if err := s.cfg.Tags.Create(ctx, c.Account(), in.Resources, list); err != nil {
+		return nil, err
+	}
+	if err := s.cfg.Compute.ApplyMirrorTag(ctx, c.Account(), in.Resources, list, false); err != nil {
 		return nil, err
 	}
 	return &model.Done{}, nil

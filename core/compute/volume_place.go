@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -17,7 +16,7 @@ import (
 // changes only by promote, and only while the copy is InSync. A host that is neither any more gets a row that tells it to remove
 // its files.
 
-// MirrorTag is the tag that says whether a new volume is mirrored: true or false. Without it, Settings.Mirror decides.
+// MirrorTag is the tag that says whether a volume is mirrored: true or false. Without it, Settings.Mirror decides.
 const MirrorTag = "aureole:mirror"
 
 func leftRow(host, volume string) []byte { return []byte(rowLeft + host + "/" + volume) }
@@ -39,19 +38,33 @@ func (c *change) chooseMirrored(d *Volume, tagged tags.Set) error {
 	return nil
 }
 
-// CheckMirrorTag refuses tags that would say of existing volumes what is not so.
-func (s *Service) CheckMirrorTag(ctx context.Context, account string, resources []string, list []tags.Tag) error {
+// ApplyMirrorTag gives the volumes among resources a mirror if the tags ask for it, and refuses tags that would say what is not
+// so. With dry it only checks.
+func (s *Service) ApplyMirrorTag(ctx context.Context, account string, resources []string, list []tags.Tag, dry bool) error {
 	n := slices.IndexFunc(list, func(t tags.Tag) bool { return t.Key == MirrorTag })
 	for _, id := range resources {
 		if n < 0 || !strings.HasPrefix(id, "vol-") {
 			continue
 		}
-		d, err := s.Volume(ctx, account, id)
+		seen, err := s.Volume(ctx, account, id)
 		if err != nil {
 			return err
 		}
-		if list[n].Value != strconv.FormatBool(d.Mirrored) {
-			return unsupported("Mirroring is chosen when a volume is made. Make another volume from a snapshot of '%s'.", id)
+		_, err = s.changeCopy(ctx, seen, func(c *change, d *Volume) (bool, error) {
+			was := d.Mirrored
+			switch err := c.chooseMirrored(d, list[n:n+1]); {
+			case err != nil, d.Mirrored == was:
+				return false, err
+			case was:
+				return false, unsupported("A mirror cannot be removed. Make another volume from a snapshot of '%s'.", id)
+			case d.State() != "available" || d.Second != "" || len(d.Pending) > 0 || d.Modifying() || d.Unmerged || d.Filling:
+				// Whoever has its files open would write past the mirror.
+				return false, errs.New(errs.Conflict, WrongState, "The volume '%s' must be detached and idle to get a mirror.", id).On(id)
+			}
+			return !dry, nil
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil
