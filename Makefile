@@ -45,11 +45,13 @@ short: ## the tests of the code alone, without other people's clients
 	$(GO) test -timeout 10m $$($(GO) list ./... | grep -v /integration/) ./integration/lint
 
 mirrors: ## mirrored volumes on three simulated hosts: snapshots, stale copies, takeovers, and kills during migrations
-	$(GO) test -tags mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.move-kills 6
+	$(GO) test -tags mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 
 .PHONY: deaths
 deaths: ## 100 deaths of simulated hosts under guests that write; see docs/hosts.md
-	$(GO) test -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.deaths 100 -hosts.lease 20s
+	$(GO) test -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s
+	$(GO) test -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 90 -hosts.lease 6s
+	sh integration/hosts/mutants.sh
 
 damage: ## hurt the files of a store and of a data folder at thousands of places: nothing may be lost without a word
 	$(GO) test -timeout 2h -v -run 'TestDamage$$' ./storage/kv/local -damage.places 200

@@ -42,6 +42,7 @@ func noRetry(o *ec2.Options) { o.RetryMaxAttempts = 1 }
 
 // The control plane over three hosts without guests, through a member that is no host.
 func TestPlaceDrainAndRemove(t *testing.T) {
+	t.Parallel() // beside TestDeaths; both mostly wait
 	r, ctx := newRegion(t, 1, "off"), t.Context()
 	for range 3 {
 		r.add(t, "test")

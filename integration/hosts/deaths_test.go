@@ -5,11 +5,6 @@ import (
 	"encoding/base64"
 	"flag"
 	"fmt"
-	"io"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,98 +14,10 @@ import (
 )
 
 var (
-	deaths     = flag.Int("hosts.deaths", 2, "how many hosts TestDeaths lets die")
+	deaths     = flag.Int("hosts.deaths", 1, "how many hosts TestDeaths lets die")
 	firstDeath = flag.Int("hosts.first", 0, "the number of the first death, which decides its kind")
+	outages    = flag.Int("hosts.outages", 1, "how many faults come first that the guest outlives")
 )
-
-// The guests report on their consoles, which need no network and no server. The writer numbers blocks, and says a number when
-// the block is synced; the file is a ring of 512 blocks. The idler never touches its disk, so nothing but the fence stops it.
-const (
-	writerScript = `n=%d; while n=$((n+1)); printf '%%4095d\n' $n >/tmp/block; dd if=/tmp/block of=/root/ring bs=4096 seek=$((n%%512)) conv=notrunc,fsync 2>/dev/null
-		do echo "beat $n."; usleep 50000; done`
-	idlerScript = `mkfifo /tmp/never; exec 3<>/tmp/never; n=%d; while n=$((n+1)); do echo "beat $n."; read -t 0.2 <&3; done`
-)
-
-var beat = regexp.MustCompile(`beat (\d+)\.`)
-
-// witness is a guest with mirrored volumes, and its console on the host where it was last seen.
-type witness struct {
-	*guest
-	script  string
-	host    *host
-	console *os.File // stays readable when the host removes it
-	last    int      // its last beat before it began elsewhere
-}
-
-func (w *witness) consoleOn(h *host) string {
-	return filepath.Join(h.Data[0], "machines", "instances", w.id, "console.log")
-}
-
-func (w *witness) lastBeat(t testing.TB) int {
-	text, err := io.ReadAll(io.NewSectionReader(w.console, 0, 1<<30))
-	must(t, err)
-	n := 0
-	for _, m := range beat.FindAllSubmatch(text, -1) {
-		n, _ = strconv.Atoi(string(m[1]))
-	}
-	return n
-}
-
-// begin starts the script in a guest that has booted.
-func (w *witness) begin(t testing.TB) {
-	w.sh(t, fmt.Sprintf("cat >/tmp/script <<'END'\n"+w.script+"\nEND\nmount -o remount,noatime /; touch /root/ring; setsid sh /tmp/script >/dev/console 2>&1 </dev/null &\nsleep 1; sync", w.last))
-	w.host = w.region.hostOf(t, w.id)
-	console, err := os.Open(w.consoleOn(w.host))
-	must(t, err)
-	t.Cleanup(func() { console.Close() })
-	w.console = console
-}
-
-// awaitReady waits until the guest beats and can be recovered.
-func (w *witness) awaitReady(t testing.TB) {
-	t.Helper()
-	from := max(w.last, w.lastBeat(t))
-	eventually(t, w.id+" beats and has a mirror", func() error {
-		if h, i := w.region.find(t, w.id); h != w.host || i.RecoversOn == "" || w.lastBeat(t) < from+3 {
-			return fmt.Errorf("%+v on %s, was on %s; beats %d to %d", i, h.name, w.host.name, from, w.lastBeat(t))
-		}
-		return nil
-	})
-}
-
-// awaitSuccessor waits until another host begins to make a machine for the instance. The old one must be silent from then on.
-func (w *witness) awaitSuccessor(t testing.TB) {
-	eventually(t, w.id+" starts elsewhere", func() error {
-		for _, h := range w.region.hosts {
-			if _, err := os.Stat(w.consoleOn(h)); h != w.host && err == nil {
-				return nil
-			}
-		}
-		return os.ErrNotExist
-	})
-	w.last = w.lastBeat(t)
-}
-
-// checkRing fails unless the guest has every block whose sync it had reported.
-func (w *witness) checkRing(t testing.TB) {
-	have := "\n" + w.sh(t, `tr -d ' \000' </root/ring`) + "\n"
-	for n := max(1, w.last-500); n <= w.last; n++ {
-		if !strings.Contains(have, fmt.Sprintf("\n%d\n", n)) {
-			t.Fatalf("%s has lost block %d of %d", w.id, n, w.last)
-		}
-	}
-}
-
-// consoleOutput returns what GetConsoleOutput answers.
-func (g *guest) consoleOutput(t testing.TB) string {
-	out, err := g.region.ec2.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &g.id, Latest: new(true)})
-	if must(t, err); out.Output == nil {
-		return ""
-	}
-	text, err := base64.StdEncoding.DecodeString(*out.Output)
-	must(t, err)
-	return string(text)
-}
 
 // hang stops the server and the keeper of its fence, as a starved machine would.
 func (h *host) hang(t testing.TB) {
@@ -120,87 +27,156 @@ func (h *host) hang(t testing.TB) {
 	h.region.ec2 = h.region.alive().client()
 }
 
-// Hosts die under guests that write. Those with mirrored volumes start elsewhere once, never beside their old selves, with all
-// that they had synced and at their addresses. The other guest waits for its host.
+// trial is a witness, and a guest without a mirror that stays on its host.
+type trial struct {
+	witness
+	mirror    *host
+	plain     *guest
+	plainHost *host
+	plainBoot string
+	plainCut  bool // its host has lost power since plainBoot was read
+}
+
+type fault struct {
+	name  string
+	cause func(testing.TB)
+}
+
+// deaths returns the faults after which the witness boots on the host of its mirror.
+func (w *trial) deaths() []fault {
+	return []fault{
+		{"partition", w.host.partition},
+		{"power cut", func(t testing.TB) { w.powerCut(t, w.host) }},
+		{"kill -9", w.host.kill},
+		{"power cut with the mirror", func(t testing.TB) { // only this shows that the mirror syncs
+			w.powerCut(t, w.host, w.mirror)
+			w.mirror.revive(t)
+		}},
+		{"hang", w.host.hang},
+		{"kill -9 at rest", func(t testing.TB) { // no failed write pauses the guest
+			w.sh(t, "touch /tmp/idle; sleep 0.5; sync")
+			w.host.kill(t)
+		}},
+	}
+}
+
+// outages returns the faults after which the witness goes on where it is.
+func (w *trial) outages() []fault {
+	withoutMajority := func(first func(testing.TB)) func(testing.TB) {
+		return func(t testing.TB) {
+			first(t)
+			w.mirror.kill(t)
+			awaitText(t, "T (stopped)", func(t testing.TB) string {
+				return w.host.run(t, "sh", "-c", "grep State /proc/$(cat /run/libvirt/qemu/$0.pid)/status", w.id)
+			})
+			w.host.revive(t)
+		}
+	}
+	return []fault{
+		{"kill -9 without a majority", withoutMajority(w.host.kill)},
+		{"partition without a majority", withoutMajority(w.host.partition)},
+		{"power cut of the mirror", func(t testing.TB) { w.powerCut(t, w.mirror) }},
+		{"partition of the mirror", w.mirror.partition},
+	}
+}
+
+func (w *trial) powerCut(t testing.TB, hosts ...*host) {
+	for _, h := range hosts {
+		if h.halt(t); h == w.host {
+			w.closeConsole(t)
+		}
+		h.dropUnsynced(t)
+		w.plainCut = w.plainCut || h == w.plainHost
+	}
+}
+
+// prepare waits until the witness can be recovered and writes, and returns the fault with a number.
+func (w *trial) prepare(t testing.TB, faults func() []fault, n int) fault {
+	w.mirrorHost(t)
+	w.awaitWrites(t)
+	w.mirror = w.mirrorHost(t)
+	return faults()[n%len(faults())]
+}
+
+func (w *trial) outage(t testing.TB, n int) {
+	f, began := w.prepare(t, w.outages, n), time.Now()
+	f.cause(t)
+	w.awaitWrites(t)
+	t.Logf("outage %d, %s: the guest writes after %.1f s", n, f.name, time.Since(began).Seconds())
+	if w.check(t) {
+		t.Fatal("the guest was restarted")
+	}
+	w.mirror.revive(t)
+}
+
+func (w *trial) death(t testing.TB, n int) {
+	f, died, before := w.prepare(t, w.deaths, n), time.Now(), *w.guest
+	f.cause(t)
+	w.awaitMachine(t, w.mirror, true)
+	lastWords := w.listen(t)
+	checkSilence := func() {
+		if more := w.listen(t)[len(lastWords):]; more != "" {
+			t.Fatalf("%s ran twice: after its start elsewhere it said %.100q on %s", w.id, more, w.host.name)
+		}
+	}
+	if i := w.await(t, "running"); *w.guest != before || !strings.HasPrefix(*i.StateTransitionReason, "Recovered") {
+		t.Fatalf("%+v was %+v; reason %q", w.guest, before, *i.StateTransitionReason)
+	}
+	running := time.Since(died)
+	if w.host == w.plainHost {
+		awaitText(t, "running impaired", w.plain.checks)
+	}
+	awaitText(t, "ready "+w.id, w.consoleOutput)
+	if checkSilence(); !w.check(t) {
+		t.Fatal("the old guest answers")
+	}
+	ssh := time.Since(died)
+	w.checkARP(t, w.mirror)
+
+	w.host.revive(t)
+	w.awaitMachine(t, w.host, false)
+	checkSilence()
+	if boots := strings.Count(w.consoleOutput(t), "ready "+w.id); boots != 1 {
+		t.Fatalf("%s has booted %d times on its new host", w.id, boots)
+	}
+	victim, lines := w.host, w.synced(t)
+	w.begin(t)
+	w.checkPlain(t)
+	t.Logf("death %d, %s, %s: running after %.1f s, ssh after %.1f s, with all %d lines; over after %.0f s",
+		n, f.name, victim.name, running.Seconds(), ssh.Seconds(), lines, time.Since(died).Seconds())
+}
+
+// checkPlain fails unless the guest without a mirror has its file, reaches the witness, and has booted only after a power cut.
+func (w *trial) checkPlain(t testing.TB) {
+	now := w.plain.sh(t, fmt.Sprintf("grep -q kept /root/file && nc -w 30 %s 22 </dev/null | grep -q SSH && %s", w.private, bootID))
+	if rebooted := now != w.plainBoot; rebooted != w.plainCut {
+		t.Fatalf("the guest without a mirror was restarted: %v", rebooted)
+	}
+	w.plainBoot, w.plainCut = now, false
+	awaitText(t, "running ok", w.plain.checks)
+}
+
+// Hosts die under a guest that writes to a mirrored volume. It starts elsewhere once, never beside its old self, with all that it
+// had synced and at its addresses. If nobody can take it over, it is paused and goes on. A guest without a mirror waits for its host.
 func TestDeaths(t *testing.T) {
+	t.Parallel() // as the only one with the shared hosts
 	r := shared(t)
-	withMirror := func(in *ec2.RunInstancesInput) {
-		in.TagSpecifications = mirrorTag("true")
-	}
-	plain := r.launchOn(t, 1, nil)
-	writer, idler := &witness{guest: r.launchOn(t, 1, withMirror), script: writerScript}, &witness{guest: r.launchOn(t, 1, withMirror), script: idlerScript}
-	witnesses := []*witness{idler, writer}
-	const bootID = "cat /proc/sys/kernel/random/boot_id"
-	plainBoot := plain.sh(t, "echo kept >/root/file; sync; "+bootID)
-	for _, w := range witnesses {
-		w.begin(t)
-	}
-	awaitText(t, "ready "+plain.id, plain.consoleOutput) // through another member
-	shot, err := r.ec2.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &plain.id})
+	w := &trial{plain: r.launchOn(t, 1, nil), plainHost: r.hosts[1]}
+	w.guest = r.launchOn(t, 1, func(in *ec2.RunInstancesInput) { in.TagSpecifications = mirrorTag("true") })
+	defer w.closeConsole(t)
+	w.plainBoot = w.plain.sh(t, "echo kept >/root/file; sync; "+bootID)
+	w.sh(t, "until [ -s /var/lib/aureole/instance-id ]; do sleep 0.3; done; sync") // the end of its first boot
+	w.begin(t)
+	shot, err := r.ec2.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &w.plain.id}) // through another member
 	must(t, err)
 	if picture, _ := base64.StdEncoding.DecodeString(*shot.ImageData); !bytes.HasPrefix(picture, []byte("\xff\xd8")) {
 		t.Error("the screenshot is no JPEG")
 	}
-
-	kinds := []struct {
-		name string
-		die  func(*host, testing.TB)
-	}{{"kill -9", (*host).kill}, {"partition", (*host).partition}, {"power cut", (*host).powerCut}, {"hang", (*host).hang}}
-	for n := *firstDeath; n < *firstDeath+*deaths; n++ {
-		kind, victim := kinds[n%len(kinds)], witnesses[(1+n/len(kinds))%2].host
-		var hit []*witness
-		for _, w := range witnesses {
-			if w.awaitReady(t); w.host == victim {
-				hit = append(hit, w)
-			}
-		}
-		died := time.Now()
-		kind.die(victim, t)
-		for _, w := range hit {
-			w.awaitSuccessor(t)
-		}
-		for _, w := range hit {
-			before := *w.guest
-			if i := w.await(t, "running"); *w.guest != before || !strings.HasPrefix(*i.StateTransitionReason, "Recovered") {
-				t.Fatalf("%+v was %+v; reason %q", w.guest, before, *i.StateTransitionReason)
-			}
-		}
-		running := time.Since(died)
-		for _, w := range hit {
-			if got := w.sh(t, "ls /tmp/script 2>/dev/null; imds meta-data/local-ipv4"); got != w.private {
-				t.Fatalf("the guest at the address of %s says %q", w.id, got)
-			}
-		}
-		t.Logf("death %d, %s of %s: %d instances running after %.1f s, ssh after %.1f s", n, kind.name, victim.name, len(hit), running.Seconds(), time.Since(died).Seconds())
-		if victim == r.hosts[1] {
-			awaitText(t, "running impaired", plain.checks)
-		}
-
-		victim.revive(t)
-		for _, w := range hit {
-			eventually(t, "the old machine of "+w.id+" is removed", func() error {
-				if _, err := os.Stat(w.consoleOn(victim)); err == nil {
-					return os.ErrExist
-				}
-				return nil
-			})
-			if now := w.lastBeat(t); now != w.last {
-				t.Fatalf("%s ran twice: beats %d to %d on %s came after its start elsewhere", w.id, w.last+1, now, victim.name)
-			}
-			if w == writer {
-				w.checkRing(t)
-			}
-			if boots := strings.Count(w.consoleOutput(t), "ready "+w.id); boots != 1 {
-				t.Fatalf("%s has booted %d times on its new host", w.id, boots)
-			}
-			w.begin(t)
-		}
-		now := plain.sh(t, fmt.Sprintf("grep -q kept /root/file && nc -w 30 %s 22 </dev/null | grep -q SSH && %s", hit[0].private, bootID))
-		if rebooted := now != plainBoot; rebooted != (victim == r.hosts[1] && kind.name == "power cut") {
-			t.Fatalf("the guest without a mirror was restarted: %v", rebooted)
-		}
-		plainBoot = now
-		awaitText(t, "running ok", plain.checks)
+	awaitText(t, "ready "+w.plain.id, w.plain.consoleOutput)
+	for n := range *outages {
+		w.outage(t, n)
 	}
-	t.Logf("%d synced blocks", writer.last)
+	for n := range *deaths {
+		w.death(t, *firstDeath+n)
+	}
 }

@@ -28,7 +28,7 @@ func (r *region) allowSSH(t testing.TB) {
 	must(t, err)
 	r.group = *group.GroupId
 	_, err = r.ec2.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{
-		GroupId: group.GroupId, IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), CidrIp: new("0.0.0.0/0")})
+		GroupId: group.GroupId, IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(80), CidrIp: new("0.0.0.0/0")})
 	must(t, err)
 }
 

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"net/http"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
+	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
 var moveKills = flag.Int("hosts.move-kills", 0, "how many further migrations TestMigration makes, each with a kill of a server")
@@ -34,7 +36,25 @@ func (g *guest) count(t testing.TB, volumes ...*volume) *counter {
 	for _, v := range volumes {
 		script += ` echo $n | dd bs=32k seek=$((128+n)) conv=sync oflag=direct status=none of=` + v.device() + ";"
 	}
-	must(t, session.Start(script+` printf '%16383d\n' $n; done`))
+	must(t, session.Start(script+` printf '%16383d\n' $n; usleep 50000; done`))
+	return newCounter(t, out, client)
+}
+
+// download fetches such lines from the guest by HTTP, on one connection, until the session of count is ended.
+func (g *guest) download(t testing.TB) *counter {
+	g.sh(t, `mkdir -p /tmp/www/cgi-bin; cd /tmp/www; mkfifo /tmp/never; cat >cgi-bin/lines <<'END'
+#!/bin/sh
+printf 'Content-Type: text/plain\r\n\r\n'
+until [ -e /tmp/end ]; do n=$((n+1)); printf '%16383d\n' $n; read -t 0.05; done <>/tmp/never
+echo $n >/tmp/sent
+END
+chmod +x cgi-bin/lines; httpd -p 80`)
+	answer, err := http.Get("http://" + g.public + "/cgi-bin/lines")
+	must(t, err)
+	return newCounter(t, answer.Body, answer.Body)
+}
+
+func newCounter(t testing.TB, out io.Reader, client io.Closer) *counter {
 	c := &counter{ended: make(chan struct{})}
 	go func() {
 		defer close(c.ended)
@@ -91,20 +111,24 @@ func (c *counter) onDisk(t testing.TB, g *guest, volumes ...*volume) {
 	}
 }
 
-// A drain moves a guest that writes and sends, and a volume without an instance. Then both move while they are not in use.
+// A drain moves a guest that writes and sends, and a volume without an instance. Then both move while the guest is hibernated.
 func TestMigration(t *testing.T) {
 	r, ctx := shared(t), t.Context()
-	g := r.launchOn(t, 0, nil)
-	plain, mirrored := g.newVolume(t, ec2.CreateVolumeInput{Encrypted: new(true)}), g.newVolume(t, ec2.CreateVolumeInput{TagSpecifications: mirrorTag("true")})
+	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {
+		in.HibernationOptions = &types.HibernationOptionsRequest{Configured: new(true)}
+		in.BlockDeviceMappings = []types.BlockDeviceMapping{{DeviceName: new("/dev/sda1"), Ebs: &types.EbsBlockDevice{Encrypted: new(true)}}}
+	})
+	plain, mirrored := g.newVolume(t, ec2.CreateVolumeInput{}), g.newVolume(t, ec2.CreateVolumeInput{TagSpecifications: mirrorTag("true")})
 	loose := g.newVolume(t, ec2.CreateVolumeInput{})
-	g.dial(t)
+	boot := g.sh(t, bootID)
 	for n, v := range []*volume{plain, mirrored, loose} {
 		v.attach(t, g, "/dev/sd"+"fgh"[n:][:1])
 		v.write(t, g, 0)
 	}
 	loose.detach(t)
-	c := g.count(t, plain, mirrored)
+	c, download := g.count(t, plain, mirrored), g.download(t)
 	c.goesOn(t)
+	download.goesOn(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	took := time.Duration(0)
 	for round := range 1 + *moveKills {
@@ -124,13 +148,18 @@ func TestMigration(t *testing.T) {
 			took = time.Since(began) * 2 / 3
 		}
 		c.goesOn(t)
+		download.goesOn(t)
 		t.Logf("%s was empty after %v; longest silence of the guest: %v", from.name, time.Since(began), time.Duration(c.longest.Load()))
 		r.cluster(t, "promote", from.name)
 	}
 	c.verify(t, g, plain, mirrored)
+	<-download.ended
+	if must(t, download.err); g.sh(t, "cat /tmp/sent") != fmt.Sprint(download.last.Load()) {
+		t.Fatalf("the download has ended early, after %d lines", download.last.Load())
+	}
 
 	from := r.hostOf(t, g.id)
-	_, err := r.ec2.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{g.id}})
+	_, err := r.ec2.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{g.id}, Hibernate: new(true)})
 	must(t, err)
 	g.await(t, "stopped")
 	r.cluster(t, "cordon", from.name)
@@ -139,11 +168,23 @@ func TestMigration(t *testing.T) {
 	if c.verify(t, g, plain, mirrored); r.hostOf(t, g.id) == from {
 		t.Fatal("the instance has started on a cordoned host")
 	}
+	if g.sh(t, bootID) != boot || strings.Count(g.consoleOutput(t), "ready "+g.id) != 1 {
+		t.Fatalf("memory or console have not moved: %s", g.consoleOutput(t))
+	}
 	loose.attach(t, g, "/dev/sdh")
 	loose.verify(t, g)
 	loose.awaitCopies(t, 1)
 	plain.awaitCopies(t, 1)
 	mirrored.awaitCopies(t, 2)
+
+	// A volume gets a mirror later, while it is detached.
+	tag := &ec2.CreateTagsInput{Resources: []string{loose.id}, Tags: mirrorTag("true")[0].Tags}
+	_, err = r.ec2.CreateTags(ctx, tag)
+	wantRefusal(t, err, "must be detached")
+	loose.detach(t)
+	_, err = r.ec2.CreateTags(ctx, tag)
+	must(t, err)
+	loose.awaitCopies(t, 2)
 }
 
 // target returns the host that a guest moves to, or has moved to.

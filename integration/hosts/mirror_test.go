@@ -51,21 +51,6 @@ func (v *volume) grow(t testing.TB, gib int32) {
 	})
 }
 
-// mirrorHost waits until a guest could be recovered, and returns where.
-func (g *guest) mirrorHost(t testing.TB) (second *host) {
-	t.Helper()
-	eventually(t, "mirrors of "+g.id, func() error {
-		_, i := g.region.find(t, g.id)
-		for _, second = range g.region.hosts {
-			if i.RecoversOn == second.id {
-				return nil
-			}
-		}
-		return fmt.Errorf("%+v", i)
-	})
-	return second
-}
-
 // Snapshots, merges, growth and filling change both copies alike, with a machine and without.
 func TestMirroredVolumes(t *testing.T) {
 	r := shared(t)
@@ -74,7 +59,7 @@ func TestMirroredVolumes(t *testing.T) {
 	wantRefusal(t, err, "InvalidParameterValue")
 	v := g.newVolume(t, ec2.CreateVolumeInput{Encrypted: new(true), TagSpecifications: mirrorTag("true")})
 	_, err = r.ec2.CreateTags(t.Context(), &ec2.CreateTagsInput{Resources: []string{v.id}, Tags: mirrorTag("false")[0].Tags})
-	wantRefusal(t, err, "chosen when a volume is made")
+	wantRefusal(t, err, "cannot be removed")
 	g.dial(t)
 	v.attach(t, g, "/dev/sdf")
 	awaitText(t, inSync, v.status)
@@ -156,13 +141,18 @@ func BenchmarkMirror(b *testing.B) {
 		v.attach(b, g, device)
 		v.write(b, g, 0)
 		awaitText(b, "ok", v.status)
+		cache := fmt.Sprintf("/sys/block/$(basename $(readlink %s))/cache_type", v.device())
 		for _, c := range []struct {
 			name, dd string
 			count    int
 		}{
 			{"1M-writes", "bs=1M if=/dev/zero oflag=direct conv=fsync of=", 256}, {"4K-writes", "bs=4k if=/dev/zero oflag=direct conv=fsync of=", 4000},
 			{"1M-reads", "bs=1M of=/dev/null iflag=direct if=", 256}, {"4K-reads", "bs=4k of=/dev/null iflag=direct if=", 8000},
+			{"4K-synced-writes", "bs=4k if=/dev/zero oflag=direct of=", 4000},
 		} {
+			if strings.Contains(c.name, "synced") {
+				g.sh(b, "echo write through >"+cache)
+			}
 			var began, idle, ended float64
 			_, err := fmt.Sscan(g.sh(b, fmt.Sprintf("cat /proc/uptime; dd status=none count=%d %s%s; cat /proc/uptime", c.count, c.dd, v.device())), &began, &idle, &ended)
 			must(b, err)

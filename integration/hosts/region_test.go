@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -107,7 +108,7 @@ type region struct {
 	ec2   *ec2.Client // of a member that is alive
 	image string
 	key   ssh.Signer // of the key pair "test"
-	group string     // lets ssh in, in the default VPC
+	group string     // lets ssh and HTTP in, in the default VPC
 }
 
 // host is a simulated machine with a server.
@@ -120,7 +121,7 @@ type host struct {
 
 var (
 	sharedRegion *region
-	machines     int
+	machines     atomic.Int32
 )
 
 // shared returns three hosts with real guests, which the tests use one after the other. At the end of a test all is
@@ -164,10 +165,12 @@ func (r *region) start(t testing.TB, hosts int, hypervisor string, args ...strin
 
 // add starts one more member.
 func (r *region) add(t testing.TB, hypervisor string, args ...string) *host {
-	machines++
-	h := &host{region: r, name: fmt.Sprint("host", machines), ip: fmt.Sprint("10.99.0.", 10+machines)}
+	n := machines.Add(1)
+	h := &host{region: r, name: fmt.Sprint("host", n), ip: fmt.Sprint("10.99.0.", 10+n)}
 	h.dir = filepath.Join(os.Getenv("HOSTS_TEST_INSIDE"), h.name)
+	h.makeDisk(t)
 	h.powerOn(t)
+	h.syncDisk(t)
 	args = append([]string{"--hypervisor", hypervisor, "--public-addresses", publicPool, "--host-lease", lease.String(), "--election-timeout", "1s"}, args...)
 	if len(r.hosts) > 0 {
 		token, err := r.alive().Token()
@@ -185,11 +188,11 @@ func (r *region) add(t testing.TB, hypervisor string, args ...string) *host {
 func (r *region) end(t testing.TB) {
 	for _, h := range r.hosts {
 		if t.Failed() {
-			t.Logf("end of the log of %s (%s):\n%s", h.name, h.id, h.LogTail(6<<10))
+			t.Logf("end of the log of %s (%s):\n%s", h.name, h.id, h.LogTail(16<<10))
 		}
 		output(t, h.script("off"))
 		h.Kill()
-		must(t, os.RemoveAll(h.dir))
+		h.removeDisk(t)
 	}
 }
 
@@ -231,8 +234,14 @@ func (h *host) kill(testing.TB) {
 	h.region.ec2 = h.region.alive().client()
 }
 
-// powerCut kills all processes of the host, and removes its network. Its files stay as they are, synced or not.
+// powerCut kills all processes of the host, and removes its network. With -hosts.disks it loses what it has not synced.
 func (h *host) powerCut(t testing.TB) {
+	h.halt(t)
+	h.dropUnsynced(t)
+}
+
+// halt is the first half of powerCut.
+func (h *host) halt(t testing.TB) {
 	output(t, h.script("off"))
 	h.off, h.cut = true, false
 	h.kill(t)
