@@ -40,6 +40,9 @@ boot)
 	cd "$dir"
 	cat /proc/sys/kernel/random/uuid >boot_id
 	mount --bind boot_id /proc/sys/kernel/random/boot_id
+	# libvirtd looks its own name up for each machine, and would wait 10 s for a name server.
+	{ cat /etc/hosts; echo "127.0.1.1 $1"; } >/run/hosts
+	mount --bind /run/hosts /etc/hosts
 	if [ "${AUREOLE_HYPERVISOR:-}" != off ]; then
 		if [ ! -d libvirt ]; then
 			mkdir -p libvirt/etc libvirt/var/lib libvirt/var/log

@@ -34,7 +34,7 @@ func (r *region) allowSSH(t testing.TB) {
 
 // input returns the request for one instance. Unless change chooses a network or groups, it lets ssh in.
 func (r *region) input(change func(*ec2.RunInstancesInput)) *ec2.RunInstancesInput {
-	in := &ec2.RunInstancesInput{ImageId: &r.image, InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1), KeyName: new("test")}
+	in := &ec2.RunInstancesInput{ImageId: &r.image, InstanceType: types.InstanceTypeT2Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1), KeyName: new("test")}
 	if change != nil {
 		change(in)
 	}

@@ -115,6 +115,7 @@ func (c *counter) onDisk(t testing.TB, g *guest, volumes ...*volume) {
 func TestMigration(t *testing.T) {
 	r, ctx := shared(t), t.Context()
 	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {
+		in.InstanceType = types.InstanceTypeT3Nano // with two processors
 		in.HibernationOptions = &types.HibernationOptionsRequest{Configured: new(true)}
 		in.BlockDeviceMappings = []types.BlockDeviceMapping{{DeviceName: new("/dev/sda1"), Ebs: &types.EbsBlockDevice{Encrypted: new(true)}}}
 	})

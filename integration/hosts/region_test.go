@@ -1,6 +1,7 @@
 package hosts_test
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -52,35 +53,48 @@ func runInside(bin string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := buildTiny(dir); err != nil {
+	tiny, err := buildTiny(dir)
+	if err != nil {
 		return err
 	}
 	// The shell stays as the first process, which collects orphans.
 	cmd := exec.Command("unshare", append([]string{"--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", fmt.Sprintf(`ip link set lo up
 		ip link add %[1]s address 02:00:00:00:00:01 type bridge; ip address add %[2]s/24 dev %[1]s; ip link set %[1]s up
 		ip route add %[3]s dev %[1]s; echo 0 >/proc/sys/net/ipv4/ip_forward; "$0" "$@"; exit`, bridge, clientIP, publicPool)}, os.Args...)...)
-	cmd.Env = append(os.Environ(), "HOSTS_TEST_INSIDE="+dir, "AUREOLE_TEST_BINARY="+bin, "NO_PROXY=*")
+	cmd.Env = append(os.Environ(), "HOSTS_TEST_INSIDE="+dir, "HOSTS_TEST_TINY="+tiny, "AUREOLE_TEST_BINARY="+bin, "NO_PROXY=*")
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd.Run()
 }
 
-// buildTiny has the tiny image built if the cache lacks it. That needs the network of this machine.
-func buildTiny(dir string) error {
-	s, err := harness.New(harness.Options{Dir: filepath.Join(dir, "builder"), StartWait: *patience})
-	if err != nil {
-		return err
-	}
-	defer s.Kill()
-	_, err = importTiny(s)
-	return err
-}
-
-func importTiny(s *harness.Server) (string, error) {
+// buildTiny returns the folder of the tiny image. If the cache lacks it, that needs the network of this machine.
+func buildTiny(dir string) (string, error) {
 	cache, err := harness.Cache()
 	if err != nil {
 		return "", err
 	}
-	out, err := s.CLI("image", "tiny", "--dir", filepath.Join(cache, "tiny"))
+	s, err := harness.New(harness.Options{Dir: filepath.Join(dir, "builder"), StartWait: *patience})
+	if err != nil {
+		return "", err
+	}
+	defer s.Kill()
+	if _, err := s.CLI("image", "tiny", "--dir", filepath.Join(cache, "tiny")); err != nil {
+		return "", err
+	}
+	out, err := (&host{Server: s}).client().DescribeImages(context.Background(), &ec2.DescribeImagesInput{})
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(cache, "tiny", strings.TrimPrefix(*out.Images[0].Name, "aureole-")), nil
+}
+
+// quickBoot leaves out self-tests, hardening and tracing, which take a third of a boot without KVM.
+const quickBoot = " cryptomgr.notests mitigations=off noreplace-smp nokaslr init_on_alloc=0 initcall_blacklist=tracer_init_tracefs," +
+	"trace_eval_init,init_blk_tracer,init_kprobe_trace,ftrace_check_for_weak_functions,btf_module_init,slab_sysfs_init"
+
+func importTiny(s *harness.Server) (string, error) {
+	dir := os.Getenv("HOSTS_TEST_TINY")
+	out, err := s.CLI("image", "import", dir+"/disk.raw", "--kernel", dir+"/vmlinuz", "--initrd", dir+"/initrd",
+		"--cmdline", "console=ttyS0 quiet no_timer_check maxcpus=1 net.ifnames=0"+quickBoot)
 	return strings.TrimSpace(out), err
 }
 
