@@ -76,6 +76,21 @@ func TestSnapshotReplacesTheStateButNoView(t *testing.T) {
 	})
 }
 
+func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
+	withThree(t, func(t *testing.T, c *cluster) {
+		leader, others := c.leader(kv.Control)
+		for n := range 5 {
+			c.must(put(c.member(leader), kv.Control, "k", n))
+			time.Sleep(100 * time.Millisecond)
+			for _, id := range others {
+				if got, want := c.member(id).Status()[kv.Control].Position, c.member(leader).Status()[kv.Control].Position; got != want {
+					t.Fatalf("%s is at %d of %d", id, got, want)
+				}
+			}
+		}
+	})
+}
+
 func TestMinorityRefuses(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		c.must(put(c.member("a"), 0, "k", 1))

@@ -34,6 +34,7 @@ type group struct {
 
 	applied  atomic.Uint64 // position of the state
 	moved    signal        // of applied
+	appended signal        // of entries from a leader
 	applying stopwatch
 
 	leading   atomic.Pointer[leadership] // of the last term in which this member was elected

@@ -112,6 +112,27 @@ func (g *group) leaderPoint(ctx context.Context, follower string) (p readPoint, 
 	return readPoint{term: l.term, position: position}, lease, nil
 }
 
+// followCommits makes a follower ask whether the entries that it has are committed, unless further ones soon tell it. Its
+// watchers would otherwise wait for the library.
+func (g *group) followCommits() {
+	const soon = 20 * time.Millisecond
+	for {
+		appended, last := g.appended.wait(), g.raft.LastIndex()
+		known := func() bool {
+			p := g.committed.Load()
+			return g.raft.CommitIndex() >= last || p != nil && p.position >= last
+		}
+		for pause := soon; pause < g.st.cfg.Election && !known() && peer.Sleep(g.st.life, pause) && !known(); pause *= 2 {
+			_, _ = g.readPoint(g.st.life) // asked again after an error
+		}
+		select {
+		case <-appended:
+		case <-g.st.life.Done():
+			return
+		}
+	}
+}
+
 // learn notes a commit. The library would tell this follower only with the next entry, or after Config.Election.
 func (g *group) learn(p *readPoint) {
 	for {

@@ -128,6 +128,7 @@ func (g *group) serveAppend(leader string, d *peer.Decoder) ([]byte, error) {
 		}
 		resp = r.(*raft.AppendEntriesResponse)
 		g.deliverCommit()
+		g.appended.notify()
 	}
 	return make(peer.Message, 0, 24).Uint(resp.Term, resp.LastLog).Bool(resp.Success).Bool(resp.NoRetryBackoff), nil
 }

@@ -104,6 +104,7 @@ func Open(cfg Config) (*Store, error) {
 	cfg.Node.Handle(peer.Store, st.serve)
 	st.tasks.Go(st.watchLeaders)
 	st.tasks.Go(st.witness)
+	st.tasks.Go(st.groups[kv.Control].followCommits)
 	return st, nil
 }
 
@@ -158,8 +159,8 @@ func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	return st.cfg.State.View(ctx, s)
 }
 
-// Watch implements kv.Store. A commit through another member may arrive up to twice Config.Election later, unless this
-// member reads the shard before.
+// Watch implements kv.Store. Except in the control shard, a commit through another member may arrive up to twice
+// Config.Election later, unless this member reads the shard before.
 func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watcher, error) {
 	if _, err := st.group(ctx, s); err != nil {
 		return nil, err
