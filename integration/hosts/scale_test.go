@@ -15,9 +15,9 @@ import (
 var instances = flag.Int("hosts.instances", 5000, "how many instances BenchmarkManyInstances launches")
 
 // BenchmarkManyInstances launches instances of the test driver, 20 a call, by 4 clients. All members share this machine, so
-// the processor time of a member says more than the rates. A cluster has at most 16 members.
+// the processor time of a member says more than the rates.
 func BenchmarkManyInstances(b *testing.B) {
-	for _, hosts := range []int{1, 3, 4, 16} {
+	for _, hosts := range []int{1, 3, 20, 21, 32} {
 		b.Run(fmt.Sprint("hosts=", hosts), func(b *testing.B) {
 			r := new(region)
 			b.Cleanup(func() { r.end(b) })

@@ -17,7 +17,7 @@ const (
 	rosterRow = "cluster.roster"
 
 	// MaxMembers is the most members that a cluster may have. Each has a replica of the whole store.
-	MaxMembers = 16
+	MaxMembers = 32
 )
 
 // ErrRefused means that a change of the members is not possible. Nothing was changed.
