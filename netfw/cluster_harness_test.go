@@ -88,6 +88,7 @@ type region struct {
 	lan    *link.Namespace
 	hosts  []*member
 	groups []netfw.Group
+	acls   map[string]netfw.ACL
 	guests []*resident
 }
 
@@ -96,6 +97,8 @@ const lanAddr = "10.0.0.254"
 
 // farAddr is another address of the machine outside, which guests can reach.
 const farAddr = "198.51.100.9"
+
+var secondSubnet = netip.MustParsePrefix("10.2.0.0/24")
 
 type member struct {
 	t        testing.TB
@@ -253,7 +256,8 @@ func (r *region) network(m *member, vni int) netfw.Network {
 			}
 		}
 	}
-	n.Subnets = []netfw.Subnet{{ID: "subnet-1", CIDR: n.CIDRs[0]}}
+	n.Subnets = []netfw.Subnet{{ID: "subnet-1", CIDR: n.CIDRs[0]}, {ID: "subnet-2", CIDR: secondSubnet}}
+	n.CIDRs, n.ACLs = []netip.Prefix{n.CIDRs[0], secondSubnet}, r.acls
 	return n
 }
 
@@ -272,6 +276,9 @@ func (r *region) place(host int, network, ip, public, group string) *resident {
 	a.Public, _ = netip.ParseAddr(public)
 	g := &resident{host: r.hosts[host], guest: guest{t: r.t, netID: network, iface: netfw.Interface{ID: fmt.Sprintf("eni-%017x", num),
 		MAC: net.HardwareAddr{2, 0, 0, 0, byte(num >> 8), byte(num)}, Subnet: "subnet-1", Addresses: []netfw.Address{a}, Groups: []string{group}}}}
+	if secondSubnet.Contains(a.IP) {
+		g.iface.Subnet = "subnet-2"
+	}
 	r.guests = append(r.guests, g)
 	r.apply()
 	g.tap = g.plug(g.host)

@@ -54,16 +54,13 @@ func TestGroupsAcrossHosts(t *testing.T) {
 	stranger := r.guest(2, "vpc-1", "10.0.0.12", "", "sg-2")
 	seenAs(t, friend.ns, "10.0.0.10:80", "10.0.0.11")
 	seenAs(t, stranger.ns, "10.0.0.11:80", "10.0.0.12")
-	friend.mustNotReach("10.0.0.10:81")
-	stranger.mustNotReach("10.0.0.10:80")
-	web.mustNotReach("10.0.0.11:80") // it has no egress rule
+	closed(t, way{friend.ns, "10.0.0.10:81"}, way{stranger.ns, "10.0.0.10:80"}, way{web.ns, "10.0.0.11:80"}) // web has no egress rule
 
 	// The same addresses in another network.
 	twin := r.guest(1, "vpc-2", "10.0.0.11", "", "sg-1")
 	r.guest(0, "vpc-2", "10.0.0.10", "", "sg-1")
 	seenAs(t, twin.ns, "10.0.0.10:81", "10.0.0.11")
-	twin.mustNotReach("10.0.0.12:80")
-	friend.mustNotReach("10.0.0.10:81")
+	closed(t, way{twin.ns, "10.0.0.12:80"}, way{friend.ns, "10.0.0.10:81"})
 
 	// These guests send 1,500 bytes, like those that began on a single host.
 	ends := connection(t, friend.ns, web.ns, "10.0.0.10", 90)

@@ -18,12 +18,38 @@ func (n *network) firewall(want *Network, desired map[string]Interface) nft.Fire
 		Groups:   want.Groups,
 		Overlay:  want.VNI != 0,
 		Peers:    n.overlay.peers,
+		Subnets:  n.filtered(want, desired),
 	}
 	if n.taps == nil {
 		n.taps = n.translate(want, desired)
 	}
 	f.Taps = n.taps
 	return f
+}
+
+// filtered returns the subnets that have an ACL, and interfaces on this host.
+func (n *network) filtered(want *Network, desired map[string]Interface) (all []nft.Subnet) {
+	if len(want.ACLs) == 0 {
+		return nil
+	}
+	taps := map[string][]string{}
+	for k := range want.Interfaces {
+		if i, ok := desired[want.Interfaces[k].ID]; ok {
+			taps[i.Subnet] = append(taps[i.Subnet], TapName(n.host.cfg.Prefix, i.ID))
+		}
+	}
+	for _, s := range want.Subnets {
+		acl, ok := want.ACLs[s.ID]
+		if !ok || taps[s.ID] == nil {
+			continue
+		}
+		blocks := []netip.Prefix{s.CIDR}
+		if s.IPv6.IsValid() {
+			blocks = append(blocks, s.IPv6)
+		}
+		all = append(all, nft.Subnet{ID: s.ID, Blocks: blocks, Taps: taps[s.ID], ACL: ACL{Ingress: slices.Clone(acl.Ingress), Egress: slices.Clone(acl.Egress)}})
+	}
+	return all
 }
 
 // translate returns the taps for the firewall table.

@@ -15,6 +15,8 @@ type Network struct {
 	CIDRs []netip.Prefix
 	// Subnets must include those of the interfaces on this host. The router has the first address of each subnet.
 	Subnets []Subnet
+	// ACLs are the network ACLs by the ids of their subnets. A subnet without one lets everything pass.
+	ACLs map[string]ACL
 	// Domain is the domain of the instances' names, such as ec2.internal. Empty means internal.
 	Domain string
 	// NoDNS turns off the DNS resolver, which has the network's base address plus two, and 169.254.169.253.
@@ -98,6 +100,13 @@ type Record struct {
 // Group is a security group. Packets that no rule of an interface's groups allows are dropped; replies to allowed packets
 // pass. Remote lists the addresses of members on other hosts. Members on this host are found by Interface.Groups.
 type Group = nft.Group
+
+// ACL filters the packets that enter or leave a subnet, replies too. The first entry that matches decides, and a packet that
+// matches none is dropped.
+type ACL = nft.ACL
+
+// ACLEntry allows or denies the packets of a rule.
+type ACLEntry = nft.ACLEntry
 
 // Any means all protocols, all ICMP types or all ICMP codes.
 const Any = nft.Any

@@ -46,6 +46,9 @@ func (n *Network) check() error {
 		case !s.CIDR.Addr().Is4() || s.CIDR.Bits() > 30 || !n.contains(s.CIDR.Addr()):
 			return fmt.Errorf("%w: %s: subnet %s has block %s", ErrInvalid, n.ID, s.ID, s.CIDR)
 		}
+		if err := n.ACLs[s.ID].Validate(); err != nil {
+			return fmt.Errorf("%w: %s: ACL of %s: %w", ErrInvalid, n.ID, s.ID, err)
+		}
 		seen[s.ID] = true
 	}
 	return nil

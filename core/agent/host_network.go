@@ -242,15 +242,17 @@ func (a *Agent) unplug(ctx context.Context, id string) error {
 // translate converts the desired network of a VPC to a netfw.Network. For unchanged records it uses the results in old
 // again.
 func (a *Agent) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network {
-	n := netfw.Network{ID: d.VPC.ID, Domain: a.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport}
+	n := netfw.Network{ID: d.VPC.ID, Domain: a.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport, ACLs: map[string]netfw.ACL{}}
 	for _, c := range d.VPC.CIDRs {
 		n.CIDRs = append(n.CIDRs, c.CIDR)
 	}
-	internet, closed := map[string]bool{}, map[string]bool{}
+	internet := map[string]bool{}
 	for _, s := range d.Subnets {
 		n.Subnets = append(n.Subnets, netfw.Subnet{ID: s.Subnet.ID, CIDR: s.Subnet.CIDR})
 		internet[s.Subnet.ID] = s.Internet
-		closed[s.Subnet.ID] = s.ACL != nil && s.ACL.Closed()
+		if s.ACL != nil && !s.ACL.AllowsAll() {
+			n.ACLs[s.Subnet.ID] = translateACL(s.ACL)
+		}
 	}
 	saidInterfaces, saidGroups := old.lastApplied(d)
 	local := make(map[netip.Addr]bool, len(d.Interfaces))
@@ -258,11 +260,7 @@ func (a *Agent) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network 
 	for _, e := range d.Interfaces {
 		i, ok := saidInterfaces[e]
 		if !ok {
-			made := a.translateInterface(e, d.VPC, internet[e.Subnet])
-			if closed[e.Subnet] {
-				made.Groups = nil // no groups: nothing is allowed in or out
-			}
-			i = &made
+			i = new(a.translateInterface(e, d.VPC, internet[e.Subnet]))
 		}
 		for _, ad := range i.Addresses {
 			local[ad.IP] = true
@@ -293,6 +291,24 @@ func (a *Agent) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network 
 		n.Groups = append(n.Groups, out)
 	}
 	return n
+}
+
+func translateACL(acl *network.ACL) (out netfw.ACL) {
+	for _, e := range acl.Entries {
+		if !e.CIDR.Addr().Is4() {
+			continue
+		}
+		entry := netfw.ACLEntry{Allow: e.Allow, Rule: netfw.Rule{Protocol: e.Protocol, From: e.From, To: e.To, CIDR: e.CIDR}}
+		if e.Protocol == network.ICMP || e.Protocol == network.ICMPv6 {
+			entry.From, entry.To = e.ICMPType, e.ICMPCode
+		}
+		if e.Egress {
+			out.Egress = append(out.Egress, entry)
+		} else {
+			out.Ingress = append(out.Ingress, entry)
+		}
+	}
+	return out
 }
 
 // addResourceName tells the resolver the name with the id of an interface's instance, if it is to know it.

@@ -359,8 +359,8 @@ func TestUnplugOfOthers(t *testing.T) {
 	}
 }
 
-// TestNamesAndClosedSubnets: a guest is called as its launch says, and has no groups while the ACL of its subnet lets nothing through.
-func TestNamesAndClosedSubnets(t *testing.T) {
+// TestNamesAndACLs: a guest is called as its launch says, and its host has the ACL of its subnet unless that allows everything.
+func TestNamesAndACLs(t *testing.T) {
 	r := &recorder{}
 	p := newPlan(t, r)
 	ctx := t.Context()
@@ -380,18 +380,15 @@ func TestNamesAndClosedSubnets(t *testing.T) {
 		t.Errorf("records %v", names)
 	}
 	acl := p.nets.Subnet(sub).ACL
-	all := network.ACLEntry{Number: 100, Egress: true, Allow: true, Protocol: network.Any, CIDR: netip.MustParsePrefix("0.0.0.0/0")}
-	for _, groups := range []int{0, 1} {
-		if groups == 0 {
-			p.must(p.nets.DeleteACLEntry(ctx, account, acl, true, 100))
-		} else {
-			p.must(p.nets.CreateACLEntry(ctx, account, acl, all))
-		}
-		p.must(p.apply(ctx, nil))
-		for _, i := range r.last().Interfaces {
-			if len(i.Groups) != groups {
-				t.Errorf("%d groups, want %d", len(i.Groups), groups)
-			}
-		}
+	ping := network.ACLEntry{Number: 50, Egress: true, Protocol: network.ICMP, ICMPType: 8, CIDR: netip.MustParsePrefix("0.0.0.0/0")}
+	p.must(p.nets.CreateACLEntry(ctx, account, acl, ping))
+	p.must(p.apply(ctx, nil))
+	if got := r.last().ACLs[sub]; len(got.Ingress) != 1 || len(got.Egress) != 2 || got.Egress[0].Allow || got.Egress[0].From != 8 || !got.Egress[1].Allow {
+		t.Errorf("ACL %+v", got)
+	}
+	p.must(p.nets.DeleteACLEntry(ctx, account, acl, true, 50))
+	p.must(p.apply(ctx, nil))
+	if got := r.last().ACLs; len(got) > 0 {
+		t.Errorf("ACLs %+v", got)
 	}
 }

@@ -76,44 +76,15 @@ func (s *Service) DeleteACL(ctx context.Context, account, id string) error {
 	})
 }
 
-// Closed reports whether the ACL denies all inbound or all outbound packets. Since ACLs are stateless, no connection can
-// then cross the border of its subnets.
-func (a *ACL) Closed() bool {
-	in, out := direction(a.Entries, false), direction(a.Entries, true)
-	return !in.open && !in.partial || !out.open && !out.partial
-}
-
-// effect is the combined effect of the entries of one direction. If open is true, they allow all packets; if partial is
-// true, they allow some and deny others, which hosts do not support; if both are false, they deny all.
-type effect struct{ open, partial bool }
-
-func direction(entries []ACLEntry, egress bool) effect {
-	allowed, denied := false, false
-	for i := range entries { // they are sorted by number
-		e := &entries[i]
-		all := e.Protocol == Any && e.CIDR == anywhere4()
-		switch {
-		case e.Egress != egress || !e.CIDR.Addr().Is4(): // there are no IPv6 packets in these networks
-		case all && e.Allow:
-			return effect{open: !denied, partial: denied}
-		case all:
-			return effect{partial: allowed}
-		case e.Allow:
-			allowed = true
-		default:
-			denied = true
+// AllowsAll reports whether the first entry of each direction allows every packet. These networks have no IPv6 packets.
+func (a *ACL) AllowsAll() bool {
+	for _, egress := range []bool{false, true} {
+		at := slices.IndexFunc(a.Entries, func(e ACLEntry) bool { return e.Egress == egress && e.CIDR.Addr().Is4() }) // sorted by number
+		if at < 0 || !a.Entries[at].Allow || a.Entries[at].Protocol != Any || a.Entries[at].CIDR != anywhere4() {
+			return false
 		}
 	}
-	return effect{partial: allowed}
-}
-
-// filters reports whether an ACL allows some packets and denies others. Hosts do not support such ACLs.
-func filters(entries []ACLEntry) bool {
-	return direction(entries, false).partial || direction(entries, true).partial
-}
-
-func cannotFilter(id string) error {
-	return errs.New(errs.NotImplemented, Unsupported, "Network ACLs that allow some packets and deny others are not supported: %s has subnets and must allow all traffic or none. Use security groups.", id).On(id)
+	return true
 }
 
 // maxACLNumber is the highest number of an entry. The implied deny comes after it.
@@ -144,12 +115,6 @@ func (s *Service) editACL(ctx context.Context, op, account, id string, egress bo
 			}
 			return cmp.Compare(a.Number, b.Number)
 		})
-		if filters(entries) {
-			if tx.state().withACL.count(id) > 0 {
-				return cannotFilter(id)
-			}
-			tx.limit(usersOf(id), 0)
-		}
 		c := *a
 		c.Entries = entries
 		update(tx, tx.state().acls, id, &c)
@@ -220,9 +185,6 @@ func (s *Service) ReplaceACLAssociation(ctx context.Context, account, assoc, id 
 		}
 		if sub.VPC != a.VPC {
 			return invalid("Network ACL %s and subnet %s belong to different networks", id, sub.ID)
-		}
-		if filters(a.Entries) {
-			return cannotFilter(id)
 		}
 		c := *sub
 		c.ACL, c.ACLAssociation = id, fresh

@@ -83,9 +83,6 @@ func (tx *Tx) checkSubnetQuota(vpc *VPC) error {
 		return exceeded(LimitSubnets, "The maximum number of subnets has been reached.").On(vpc.ID)
 	}
 	tx.limit(quotaOf(vpc.ID, quotaSubnets), tx.s.limit.SubnetsPerVPC)
-	if a := read(tx, st.acls, vpc.DefaultACL); a != nil && filters(a.Entries) {
-		return cannotFilter(a.ID)
-	}
 	return nil
 }
 

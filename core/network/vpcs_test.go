@@ -189,8 +189,6 @@ func TestACLs(t *testing.T) {
 	must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(200, false, "-1")))
 	must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(100, false, "50")))
 	must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(50, true, "50")))
-	_, err = s.ReplaceACLAssociation(ctx, alice, sub.ACLAssociation, acl.ID)
-	refused(t, err, Unsupported) // it allows one protocol out, and no other
 	must(t, s.DeleteACLEntry(ctx, alice, acl.ID, true, 50))
 	refused(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(100, false, "-1")), ACLEntryExists)
 	refused(t, s.ReplaceACLEntry(ctx, alice, acl.ID, entry(100, true, "-1")), ACLEntryNotFound)
@@ -198,7 +196,7 @@ func TestACLs(t *testing.T) {
 	assoc, err := s.ReplaceACLAssociation(ctx, alice, sub.ACLAssociation, acl.ID)
 	must(t, err)
 	refused(t, s.DeleteACL(ctx, alice, acl.ID), DependencyViolation)
-	refused(t, s.ReplaceACLEntry(ctx, alice, acl.ID, entry(100, true, "50")), Unsupported)
+	must(t, s.ReplaceACLEntry(ctx, alice, acl.ID, entry(100, true, "50")))
 	must(t, s.DeleteACLEntry(ctx, alice, acl.ID, false, 100))
 	refused(t, s.DeleteACLEntry(ctx, alice, acl.ID, false, 100), ACLEntryNotFound)
 	refused(t, s.DeleteACL(ctx, alice, sub.ACL), InvalidValue)
@@ -218,7 +216,7 @@ func TestDefaultACLIsAdopted(t *testing.T) {
 	closed := func() bool {
 		for _, a := range s.ACLs(alice) {
 			if a.ID == sub.ACL {
-				return a.Closed()
+				return !a.AllowsAll()
 			}
 		}
 		t.Fatal("no ACL")

@@ -284,13 +284,13 @@ var networkRefusals = map[string]refusals{
 	}},
 	"ReplaceNetworkAclEntry": {good: "NetworkAclId={acl}&Egress=false&RuleNumber=100&Protocol=-1&RuleAction=deny&CidrBlock=0.0.0.0/0", rows: []bad{
 		{"NetworkAclId={acl}&Egress=false&RuleNumber=101&Protocol=-1&RuleAction=deny&CidrBlock=0.0.0.0/0", "InvalidNetworkAclEntry.NotFound", ""},
-		{"NetworkAclId={acldefault}&Egress=false&RuleNumber=100&Protocol=6&PortRange.From=1&PortRange.To=2&RuleAction=allow&CidrBlock=0.0.0.0/0", "UnsupportedOperation", "allow some packets and deny others"},
+		{"NetworkAclId={acldefault}&Egress=false&RuleNumber=100&Protocol=6&PortRange.From=2&PortRange.To=1&RuleAction=allow&CidrBlock=0.0.0.0/0", "InvalidParameterValue", "port range"},
 	}},
 	"DeleteNetworkAclEntry": {good: "NetworkAclId={acl}&Egress=false&RuleNumber=100", rows: []bad{
 		{"NetworkAclId={acl}&Egress=false&RuleNumber=101", "InvalidNetworkAclEntry.NotFound", ""},
 	}},
 	"ReplaceNetworkAclAssociation": {good: "AssociationId={aclassoc}&NetworkAclId={acl}", rows: []bad{
-		{"AssociationId={aclassoc}&NetworkAclId={acl2}", "UnsupportedOperation", ""},
+		{"AssociationId=aclassoc-0123456789abcdef0&NetworkAclId={acl2}", "InvalidAssociationID.NotFound", ""},
 	}},
 
 	"DescribeDhcpOptions": {good: "?DhcpOptionsId.1={dopt}", rows: badPages("4", "1001")},

@@ -117,9 +117,19 @@ func TestOneVPC(t *testing.T) {
 		return nil
 	})
 
+	// An ACL closes the subnet to ping on all hosts, but not within itself.
+	acls, err := r.ec2.DescribeNetworkAcls(t.Context(), &ec2.DescribeNetworkAclsInput{Filters: []types.Filter{{Name: new("vpc-id"), Values: []string{one.id}}}})
+	must(t, err)
+	_, err = r.ec2.CreateNetworkAclEntry(t.Context(), &ec2.CreateNetworkAclEntryInput{NetworkAclId: acls.NetworkAcls[0].NetworkAclId,
+		RuleNumber: aws.Int32(50), Egress: new(false), RuleAction: types.RuleActionDeny, CidrBlock: new("0.0.0.0/0"),
+		Protocol: new("1"), IcmpTypeCode: &types.IcmpTypeCode{Type: aws.Int32(8), Code: aws.Int32(-1)}})
+	must(t, err)
+	inTwin("(ping -c 1 -W 1 "+client.public+" & ping -c 1 -W 1 "+server.public+") | grep -c '100% packet loss'", "2")
+	inClient("ping -c 1 -W 2 10.9.1.20", " 0% packet loss")
+
 	r.moveElasticIP(t, client, server, twin)
 
-	_, err := r.ec2.TerminateInstances(t.Context(), &ec2.TerminateInstancesInput{InstanceIds: []string{server.id}, SkipOsShutdown: new(true)})
+	_, err = r.ec2.TerminateInstances(t.Context(), &ec2.TerminateInstancesInput{InstanceIds: []string{server.id}, SkipOsShutdown: new(true)})
 	must(t, err)
 	eventually(t, "the client's host forgets the server", func() error {
 		left := one.inside(t, r.hosts[0], "ip route; ip neigh; bridge fdb; nft list ruleset")

@@ -96,8 +96,6 @@ func TestRefused(t *testing.T) {
 		"CreateRoute two targets":        {"InvalidParameterCombination", call(c.CreateRoute, ec2.CreateRouteInput{RouteTableId: main.RouteTableId, DestinationCidrBlock: str("10.0.0.0/8"), GatewayId: igw, NatGatewayId: str("nat-" + none)})},
 		"DeleteRoute absent":             {"InvalidRoute.NotFound", call(c.DeleteRoute, ec2.DeleteRouteInput{RouteTableId: main.RouteTableId, DestinationCidrBlock: str("10.0.0.0/8")})},
 		"DeleteRoute local":              {"InvalidParameterValue", call(c.DeleteRoute, ec2.DeleteRouteInput{RouteTableId: main.RouteTableId, DestinationCidrBlock: str("172.31.0.0/16")})},
-		"CreateNetworkAclEntry deny": {"UnsupportedOperation", call(c.CreateNetworkAclEntry, ec2.CreateNetworkAclEntryInput{NetworkAclId: acl.NetworkAclId, Protocol: str("-1"),
-			RuleAction: types.RuleActionDeny, RuleNumber: n32(50), Egress: aws.Bool(false), CidrBlock: str("10.0.0.0/8")})},
 		"CreateNetworkAclEntry exists": {"NetworkAclEntryAlreadyExists", call(c.CreateNetworkAclEntry, ec2.CreateNetworkAclEntryInput{NetworkAclId: acl.NetworkAclId, Protocol: str("-1"),
 			RuleAction: types.RuleActionAllow, RuleNumber: n32(100), Egress: aws.Bool(false), CidrBlock: str("0.0.0.0/0")})},
 		"DeleteNetworkAclEntry absent": {"InvalidNetworkAclEntry.NotFound", call(c.DeleteNetworkAclEntry, ec2.DeleteNetworkAclEntryInput{NetworkAclId: acl.NetworkAclId, RuleNumber: n32(7), Egress: yes})},

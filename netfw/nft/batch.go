@@ -201,7 +201,7 @@ func eachSlice(o object, elements map[string]string, f func([]nftables.SetElemen
 		switch {
 		case s.DataType.Name == nftables.TypeVerdict.Name:
 			e.VerdictData = &expr.Verdict{Kind: expr.VerdictJump, Chain: val}
-			e.Comment = val[2:] // the id of the chain's group
+			e.Comment = val[2:] // the id of the chain's group or subnet
 		case s.IsMap:
 			e.Val = []byte(val)
 		}
@@ -231,6 +231,8 @@ func shape(o object) *nftables.Set {
 	switch kindOf(o.name) {
 	case outgoing, incoming:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeMark, nftables.TypeVerdict
+	case aclOut, aclIn:
+		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeVerdict
 	case belongs:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeMark
 	case spoofed, deniedIn, deniedOut:

@@ -84,7 +84,8 @@ const (
 
 func sets(places int) []object {
 	all := []object{{arp, bound}, {inet, bound}, {inet, bound6}, {inet, macAddresses}, {inet, anySource}, {inet, public},
-		{inet, leaving}, {inet, resolvers}, {arp, spoofed}, {inet, spoofed}, {inet, deniedIn}, {inet, deniedOut}}
+		{inet, leaving}, {inet, resolvers}, {arp, spoofed}, {inet, spoofed}, {inet, deniedIn}, {inet, deniedOut},
+		{inet, aclOut}, {inet, aclIn}}
 	for k := range places {
 		all = append(all, object{inet, place(belongs, k)}, object{inet, place(outgoing, k)}, object{inet, place(incoming, k)})
 	}

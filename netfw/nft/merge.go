@@ -181,7 +181,7 @@ func compileRules(rules []Rule, ingress bool) []rule {
 			r := rule{text: u.text + direction + strings.Join(texts, ",")}
 			r.match(family(u.v4)...)
 			r.within(loadAddr(u.v4, ingress), addrType(u.v4), part)
-			r.service(u.service)
+			r.service(u.service, accept())
 			out = append(out, r)
 		}
 	}
@@ -191,7 +191,7 @@ func compileRules(rules []Rule, ingress bool) []rule {
 				set := memberSet(group, v4).name
 				r := rule{text: s.text + direction + "@" + set}
 				r.match(inSet(set, v4, ingress)...)
-				r.service(s)
+				r.service(s, accept())
 				out = append(out, r)
 			}
 		}
@@ -255,8 +255,8 @@ func (r *rule) within(loaded expr.Any, key nftables.SetDatatype, spans []span) {
 	r.sets = append(r.sets, &spanSet{key, spans, l})
 }
 
-// service adds expressions that match a service and accept the packet.
-func (r *rule) service(s service) {
+// service adds expressions that match a service, and the verdict.
+func (r *rule) service(s service, verdict ...expr.Any) {
 	switch s.protocol {
 	case Any:
 	case TCP, UDP:
@@ -267,7 +267,7 @@ func (r *rule) service(s service) {
 	default:
 		r.match(protocol(s.protocol)...)
 	}
-	r.match(accept())
+	r.match(verdict...)
 }
 
 // only reports whether all bytes of s are b.

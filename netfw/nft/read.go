@@ -76,12 +76,12 @@ func (t *Table) readAll() (*kernelState, error) {
 }
 
 // elementValue returns the value of an element. The library does not decode verdicts, so for those the value comes from
-// the comment, which has the id of the chain's group.
+// the comment, which has the id of the chain's group or subnet.
 func elementValue(o object, e nftables.SetElement) string {
 	switch kindOf(o.name) {
-	case incoming:
+	case incoming, aclIn:
 		return "i_" + e.Comment
-	case outgoing:
+	case outgoing, aclOut:
 		return "o_" + e.Comment
 	}
 	return string(e.Val)

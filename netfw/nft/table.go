@@ -34,6 +34,9 @@ type Table struct {
 		conn    *nftables.Conn
 		socket  *netlink.Conn // the socket of conn
 		lost    int           // number of transactions without an answer
+
+		subnets   []Subnet
+		aclsStale bool // subnets are not those of the last Apply
 	}
 }
 
@@ -91,7 +94,7 @@ func (t *Table) ensureLoaded() error {
 	if err != nil {
 		return fmt.Errorf("read the firewall: %w", err)
 	}
-	t.mu.kernel, t.mu.base, t.mu.clean = m, nil, false
+	t.mu.kernel, t.mu.base, t.mu.subnets, t.mu.clean = m, nil, nil, false
 	t.mu.groups, t.mu.taps, t.mu.units = map[string]*seen[Group]{}, map[string]*seen[Tap]{}, map[string]desiredObjects{}
 	t.mu.uses, t.mu.numbers, t.mu.peers = refCounts{}, m.numbers(), map[string]Peer{}
 	return nil
@@ -126,6 +129,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 		base := Firewall{Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS)}
 		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.places = &base, places }})
 	}
+	t.aclChanges(p, f.Subnets)
 	errs := t.groupChanges(p, f.Groups)
 	errs = append(errs, t.tapChanges(p, f.Taps)...)
 	t.peerChanges(p, f.Peers)
@@ -366,5 +370,5 @@ func (t *Table) Has(tap string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, ok := t.mu.taps[tap]
-	return ok && t.mu.kernel != nil
+	return ok && t.mu.kernel != nil && !t.mu.aclsStale
 }
