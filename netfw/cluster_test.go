@@ -108,7 +108,7 @@ func inject(t *testing.T, from *link.Namespace, claimed *member, source string, 
 }
 
 // inbox returns a function that reads the next datagram for a guest's UDP port 7, or nothing.
-func (g *resident) inbox() func(within time.Duration) string {
+func (g *guest) inbox() func(within time.Duration) string {
 	var c net.PacketConn
 	must(g.t, g.ns.Do(func() (err error) { c, err = net.ListenPacket("udp4", ":7"); return err }))
 	g.t.Cleanup(func() { _ = c.Close() })

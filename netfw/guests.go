@@ -18,10 +18,13 @@ const (
 	packetRate = 1024
 )
 
-// guestKey identifies a guest. The address alone is not enough, because several networks may have the same addresses.
-type guestKey struct {
-	network string
-	addr    netip.Addr
+// guestKey identifies a network interface, whichever of its addresses it sends from.
+type guestKey struct{ network, iface string }
+
+// guestAt returns the key of a packet's sender. The firewall lets a guest ask the services only from its own addresses.
+func (n *network) guestAt(from net.Addr) guestKey {
+	id, _ := n.interfaceByAddress(guestAddr(from))
+	return guestKey{n.id, id}
 }
 
 // guestUse is what one guest uses at present.
@@ -103,7 +106,7 @@ func (l *guestLimits) open(k guestKey) (leave func(), ok bool) {
 // guestListener returns only connections that are within the guest's limits, and closes the others.
 type guestListener struct {
 	net.Listener
-	network string
+	guestAt func(net.Addr) guestKey
 	limits  *guestLimits
 }
 
@@ -118,7 +121,7 @@ func (l *guestListener) Accept() (net.Conn, error) {
 		if !ok {
 			return c, nil
 		}
-		k := guestKey{l.network, guestAddr(c.RemoteAddr())}
+		k := l.guestAt(c.RemoteAddr())
 		if l.limits.packet(k) {
 			if leave, ok := l.limits.open(k); ok {
 				return &guestConn{tcp, leave}, nil

@@ -3,6 +3,7 @@ package netfw_test
 import (
 	"context"
 	"net"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -19,8 +20,14 @@ func TestOneGuestCannotTakeAllSockets(t *testing.T) {
 	c := newCloud(t, netfw.Config{Sockets: sockets, Metadata: func(context.Context, string, string) (*imds.Instance, error) { return &imds.Instance{ID: "i-1"}, nil }})
 	n := c.network("vpc-f8", "10.0.0.0/16")
 	a, b := c.guest(n, "10.0.0.10").static(), c.guest(n, "10.0.0.11").static()
+	second := netfw.Address{IP: netip.MustParseAddr("10.0.0.12")} // which gets it no second share
+	n.Interfaces[0].Addresses = append(n.Interfaces[0].Addresses, second)
+	c.apply(n)
 	var open []net.Conn
-	for range 2 * sockets {
+	for k := range sockets {
+		if k == sockets/2 {
+			shell(t, a.ns, "ip addr add %s/32 dev eth0; ip route add 169.254.169.254 via 10.0.0.1 src %[1]s", second.IP)
+		}
 		for _, to := range []string{"10.0.0.2:53", "169.254.169.254:80"} {
 			if conn, err := a.dial(to); err == nil {
 				defer func() { _ = conn.Close() }()
@@ -90,5 +97,25 @@ func TestGuestsHaveARateOfQuestions(t *testing.T) {
 	}
 	if got, most := <-answered, int(1024*(took.Seconds()+1.5)); got == 0 || got > most {
 		t.Errorf("%d of 6000 questions in %v were answered, want some and at most %d", got, took, most)
+	}
+}
+
+// A guest without the source check could otherwise use up the share of another.
+func TestServicesIgnoreBorrowedAddresses(t *testing.T) {
+	c := newCloud(t, netfw.Config{})
+	n := c.network("vpc-fa", "10.0.0.0/16")
+	a, victim := c.guest(n, "10.0.0.10").static(), c.guest(n, "10.0.0.11").static()
+	n.Interfaces[0].AnySource = true
+	c.apply(n)
+	next := victim.inbox()
+	q, err := new(dns.Msg).SetQuestion("ip-10-0-0-10.ec2.internal.", dns.TypeA).Pack()
+	must(t, err)
+	victim.send(udp(victim.iface.MAC, routerMAC(), victim.ip(), "10.0.0.2", 7, 53, string(q)))
+	if next(30*time.Second) == "" {
+		t.Fatal("no answer")
+	}
+	a.send(udp(a.iface.MAC, routerMAC(), victim.ip(), "10.0.0.2", 7, 53, string(q)))
+	if next(brief/4) != "" {
+		t.Error("the question of another guest is answered")
 	}
 }

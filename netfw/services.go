@@ -48,15 +48,15 @@ func (n *network) serve() error {
 		return err
 	}
 	n.run("DHCP", func() error { return dhcp.Serve(leases, n.lease, n.host.log) }, func() { _ = leases.Close() })
-	names.TCP = &guestListener{names.TCP, n.id, n.host.guests}
+	names.TCP = &guestListener{names.TCP, n.guestAt, n.host.guests}
 	resolver := dns.New(names, func() *dns.Zone { return n.view.Load().zone }, n.host.upstream, dns.Limits{
-		Packet: func(guest net.Addr) bool { return n.host.guests.packet(guestKey{n.id, guestAddr(guest)}) },
-		Socket: func(guest net.Addr) (func(), bool) { return n.host.guests.open(guestKey{n.id, guestAddr(guest)}) },
+		Packet: func(guest net.Addr) bool { return n.host.guests.packet(n.guestAt(guest)) },
+		Socket: func(guest net.Addr) (func(), bool) { return n.host.guests.open(n.guestAt(guest)) },
 	})
 	n.run("DNS", resolver.Serve, resolver.Close)
 	if meta != nil {
 		s := imds.New(imds.Config{Network: n.id, Source: n.host.cfg.Metadata, Identity: n.host.cfg.Identity, TokenKey: n.host.cfg.TokenKey, Who: n.interfaceByAddress, Log: n.host.log})
-		n.run("metadata", func() error { return s.Serve(&guestListener{meta, n.id, n.host.guests}) }, func() { _ = s.Close() })
+		n.run("metadata", func() error { return s.Serve(&guestListener{meta, n.guestAt, n.host.guests}) }, func() { _ = s.Close() })
 	}
 	return nil
 }

@@ -179,7 +179,7 @@ func compileBase(f Firewall, places int) desiredObjects {
 	out := slices.Concat([]rule{established, drops("broken", tracked(expr.CtStateBitINVALID))},
 		byPlace(expr.MetaKeyIIFNAME, outgoing, places), []rule{counted(expr.MetaKeyIIFNAME, deniedOut)})
 	in := slices.Concat([]rule{established}, byPlace(expr.MetaKeyOIFNAME, incoming, places), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
-	local := []rule{accepts("loopback", iif("lo")), established}
+	local := []rule{accepts("loopback", iif("lo"))}
 	if f.Overlay {
 		// Each host applies the groups of its own guest, and passes nothing on for others.
 		out = append(out, accepts("from another host", iif(Overlay)))
@@ -201,15 +201,17 @@ func compileBase(f Firewall, places int) desiredObjects {
 	guardARP = append(guardARP, counted(expr.MetaKeyIIFNAME, spoofed))
 	local = append(local,
 		accepts("DHCP", ipv4(), toPort(UDP, 67), fromPort(68)),
-		accepts("DNS by UDP", inSet(resolvers, true, false), toPort(UDP, 53)),
-		accepts("DNS by TCP", inSet(resolvers, true, false), toPort(TCP, 53)),
+		// These services know a guest by its address, so each packet must have its own, also with AnySource.
+		accepts("DNS by UDP, bound", from(bound, true), inSet(resolvers, true, false), toPort(UDP, 53)),
+		accepts("DNS by TCP, bound", from(bound, true), inSet(resolvers, true, false), toPort(TCP, 53)),
+		accepts("answers, bound", from(bound, true), tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)),
 		accepts("ping", ipv4(), icmp(ICMP, 8, Any)),
 		accepts("ping 6", ipv6(), icmp(ICMPv6, 128, Any)),
 		accepts("router solicitation", ipv6(), icmp(ICMPv6, 133, Any)),
 		accepts("neighbour solicitation", ipv6(), icmp(ICMPv6, 135, Any)),
 		accepts("neighbour advertisement", ipv6(), icmp(ICMPv6, 136, Any)))
 	if f.Metadata {
-		local = append(local, accepts("metadata", within(netip.PrefixFrom(MetadataAddr, 32), false), toPort(TCP, 80)))
+		local = append(local, accepts("metadata, bound", from(bound, true), within(netip.PrefixFrom(MetadataAddr, 32), false), toPort(TCP, 80)))
 	}
 	base := func(fam nftables.TableFamily, name string, kind nftables.ChainType, num *nftables.ChainHook, prio int32, policy nftables.ChainPolicy, rules []rule) chain {
 		return chain{object{fam, name}, &hook{kind, num, prio, policy}, rules}
