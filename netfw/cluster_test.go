@@ -96,13 +96,18 @@ func TestGroupsAcrossHosts(t *testing.T) {
 func inject(t *testing.T, from *link.Namespace, claimed *member, source string, to *resident, text string) {
 	t.Helper()
 	frame := udp(link.HostMAC(claimed.addr), link.HostMAC(to.host.addr), source, to.ip(), 7, 7, text)
+	sendUDP(t, from, netip.AddrPortFrom(to.host.addr, netfw.OverlayPort).String(), append([]byte{8, 0, 0, 0, 0, 0, 1, 0}, frame...))
+}
+
+func sendUDP(t *testing.T, from *link.Namespace, to string, data []byte) {
+	t.Helper()
 	must(t, from.Do(func() error {
-		c, err := net.Dial("udp", netip.AddrPortFrom(to.host.addr, netfw.OverlayPort).String())
+		c, err := net.Dial("udp", to)
 		if err != nil {
 			return err
 		}
 		defer func() { _ = c.Close() }()
-		_, err = c.Write(append([]byte{8, 0, 0, 0, 0, 0, 1, 0}, frame...))
+		_, err = c.Write(data)
 		return err
 	}))
 }
@@ -122,7 +127,7 @@ func (g *guest) inbox() func(within time.Duration) string {
 
 func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	r := newRegion(t, Call{Masquerade: true})
-	victim := r.guest(0, "vpc-1", "10.0.0.10", "", "sg-1")
+	victim := r.guest(0, "vpc-1", "10.0.0.10", "203.0.113.5", "sg-1")
 	owner := r.place(1, "vpc-1", "10.0.0.11", "", "sg-1")
 	third := r.place(2, "vpc-1", "10.0.0.12", "", "sg-1")
 	tenant := r.guest(1, "vpc-2", "10.1.0.10", "203.0.113.9", "sg-1")
@@ -148,6 +153,7 @@ func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	inject(t, r.lan, owner.host, owner.ip(), victim, "a machine that is no host")
 	inject(t, tenant.ns, owner.host, owner.ip(), victim, "a guest that is masqueraded as the right host")
 	third.send(udp(third.iface.MAC, routerMAC(), owner.ip(), victim.ip(), 7, 7, "a guest with an address of another"))
+	sendUDP(t, third.host.ns, "203.0.113.5:7", []byte("to the public address, from one that is the network's"))
 	eventually(t, "forged packets are counted", func() bool {
 		return strings.Contains(victim.host.inside("vpc-1", "nft list set inet aureole spoofed"), `"overlay" counter packets 2 `) &&
 			strings.Contains(shell(t, victim.host.ns, "nft list ruleset"), "counter packets 2 ")

@@ -13,6 +13,7 @@ import (
 func (n *network) firewall(want *Network, desired map[string]Interface) nft.Firewall {
 	f := nft.Firewall{
 		Uplink:   !n.host.cfg.Isolated,
+		Blocks:   want.CIDRs,
 		DNS:      want.resolvers(),
 		Metadata: n.host.cfg.Metadata != nil,
 		Groups:   want.Groups,

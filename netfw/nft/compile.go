@@ -189,6 +189,9 @@ func compileBase(f Firewall, places int) desiredObjects {
 	if f.Uplink {
 		guard = append(guard, accepts("uplink", iif(Uplink)))
 		guardARP = append(guardARP, accepts("uplink", iif(Uplink)))
+		for _, p := range f.Blocks { // groups and ACLs would take the sender for a guest
+			out = append(out, drops("from the uplink, with a source in "+p.String(), iif(Uplink), within(p, true)))
+		}
 		out = append(out, accepts("from the uplink", iif(Uplink)))
 		for _, p := range hostsOnly() {
 			in = append(in, drops("to the uplink, but only hosts may ask "+p.String(), oif(Uplink), within(p, false)))

@@ -40,6 +40,8 @@ type Rule struct {
 type Firewall struct {
 	// Uplink says that the namespace has an interface with the name Uplink.
 	Uplink bool
+	// Blocks are those of the network. No packet from the uplink may have its source in one.
+	Blocks []netip.Prefix
 	// DNS lists the addresses of the DNS resolver.
 	DNS []netip.Addr
 	// Metadata allows access to the metadata service.

@@ -124,9 +124,10 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 	p := &plan{}
 	t.mu.round++
 	places := places(f.Taps)
-	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata || !slices.Equal(b.DNS, f.DNS) || t.mu.places != places {
+	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
+		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.places != places {
 		u := compileBase(f, places)
-		base := Firewall{Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS)}
+		base := Firewall{Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS), Blocks: slices.Clone(f.Blocks)}
 		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.places = &base, places }})
 	}
 	t.aclChanges(p, f.Subnets)
