@@ -33,6 +33,8 @@ type Cluster struct {
 	Self netip.Addr
 	// Hosts are the addresses of the others.
 	Hosts []netip.Addr
+	// Closed are further addresses of the others. Guests reach of them what they reach of this host.
+	Closed []netip.Addr
 	// Public maps the public addresses on other hosts to those hosts.
 	Public map[netip.Addr]netip.Addr
 	// Silent is asked before each answer to ARP for a public address of this host. It reports that the address may have
@@ -45,6 +47,7 @@ type cluster struct {
 	sync.Mutex
 	silent atomic.Pointer[func(netip.Addr) bool]
 	hosts  []netip.Addr
+	closed []netip.Addr
 	public *link.Overlay  // nil until the host has joined
 	tunnel *tunnel.Tunnel // nil without encryption
 }
@@ -65,11 +68,11 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 		return fmt.Errorf("%w: the address of the host changed from %s to %s", ErrInvalid, u.Self, want.Self)
 	}
 	c.silent.Store(&want.Silent)
-	if c.public == nil || !slices.Equal(c.hosts, want.Hosts) {
+	if c.public == nil || !slices.Equal(c.hosts, want.Hosts) || !slices.Equal(c.closed, want.Closed) {
 		if err := h.admit(ctx, want); err != nil {
 			return err
 		}
-		c.hosts = slices.Clone(want.Hosts)
+		c.hosts, c.closed = slices.Clone(want.Hosts), slices.Clone(want.Closed)
 	}
 	err := c.public.Route(want.Public)
 	h.allocate.Lock()
@@ -79,7 +82,7 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 
 // admit lets the given hosts send to this one. The rules are in force before a VXLAN socket is opened.
 func (h *Host) admit(ctx context.Context, want Cluster) error {
-	rules := &nft.Cluster{Self: want.Self, Port: OverlayPort, Hosts: map[netip.Addr]net.HardwareAddr{}}
+	rules := &nft.Cluster{Self: want.Self, Port: OverlayPort, Closed: slices.Clone(want.Closed), Hosts: map[netip.Addr]net.HardwareAddr{}}
 	for _, a := range want.Hosts {
 		rules.Hosts[a] = link.HostMAC(a)
 	}

@@ -104,6 +104,7 @@ type member struct {
 	t        testing.TB
 	settings Call
 	addr     netip.Addr
+	further  []netip.Addr // its other addresses
 	ns       *link.Namespace
 	process  *exec.Cmd
 	client   *rpc.Client
@@ -219,6 +220,7 @@ func (r *region) apply() {
 		for _, other := range r.hosts {
 			if other != m {
 				c.Cluster.Hosts = append(c.Cluster.Hosts, other.addr)
+				c.Cluster.Closed = append(c.Cluster.Closed, other.further...)
 			}
 		}
 		for _, g := range r.guests {

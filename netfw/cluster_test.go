@@ -145,7 +145,11 @@ func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	listenIn(t, victim.host.ns, 9000)
 	listenIn(t, victim.host.ns, 22)
 	seenAs(t, tenant.ns, "10.0.0.1:9000", "10.0.0.2")
-	tenant.mustNotReach("10.0.0.1:22")
+	shell(t, victim.host.ns, "ip addr add 10.0.0.101/24 dev eth0")
+	seenAs(t, tenant.ns, "10.0.0.101:22", "10.0.0.2")
+	victim.host.further = []netip.Addr{netip.MustParseAddr("10.0.0.101")}
+	r.apply()
+	closed(t, way{tenant.ns, "10.0.0.1:22"}, way{tenant.ns, "10.0.0.101:22"}, way{tenant.ns, "10.0.0.101:9000"})
 
 	inject(t, third.host.ns, third.host, owner.ip(), victim, "a host with an address of another")
 	inject(t, third.host.ns, owner.host, owner.ip(), victim, "a host with the MAC of another")

@@ -257,7 +257,7 @@ func (a *Agent) registerHost(ctx context.Context) error {
 	}
 	h := compute.Host{
 		ID: a.cfg.Host, Zones: a.cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: a.cfg.Kind, State: compute.HostUp,
-		VCPUs: a.cfg.VCPUs, MemoryMiB: a.cfg.MemoryMiB, BootID: bootID(), Address: a.cfg.Address(),
+		VCPUs: a.cfg.VCPUs, MemoryMiB: a.cfg.MemoryMiB, BootID: bootID(), Address: a.cfg.Address(), Further: a.furtherAddresses(),
 	}
 	if h.VCPUs == 0 {
 		h.VCPUs = int64(float64(have.VCPUs) * a.cfg.Overcommit)

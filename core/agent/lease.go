@@ -82,11 +82,8 @@ func (a *Agent) checkHost(ctx context.Context) error {
 	if err := a.thaw(ctx); err != nil {
 		return err
 	}
-	if address := a.cfg.Address(); h.Address != address {
-		h.Address = address
-		if _, err := a.cfg.Compute.SetHost(ctx, h.Host); err != nil {
-			return err
-		}
+	if err := a.storeAddresses(ctx, h.Host); err != nil {
+		return err
 	}
 	problem := ""
 	if a.hv.Down() != nil {

@@ -5,10 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/netfw"
 )
@@ -20,8 +22,8 @@ func (a *Agent) hostAddresses() map[string]netip.Addr {
 		return nil
 	}
 	all := map[string]netip.Addr{}
-	for id, text := range a.network.locations.Addresses() {
-		if addr, err := netip.ParseAddr(text); err == nil && addr.Is4() && !addr.IsLoopback() {
+	for id, list := range a.network.locations.Addresses() {
+		if addr, err := netip.ParseAddr(list[0]); err == nil && addr.Is4() && !addr.IsLoopback() {
 			all[id] = addr
 		}
 	}
@@ -29,6 +31,53 @@ func (a *Agent) hostAddresses() map[string]netip.Addr {
 		return nil
 	}
 	return all
+}
+
+// maxFurther is how many addresses a host tells the others besides that of the cluster.
+const maxFurther = 1024
+
+// storeAddresses brings the addresses in the record of this host up to date.
+func (a *Agent) storeAddresses(ctx context.Context, h compute.Host) error {
+	address, further := a.cfg.Address(), a.furtherAddresses()
+	if h.Address == address && slices.Equal(h.Further, further) {
+		return nil
+	}
+	h.Address, h.Further = address, further
+	_, err := a.cfg.Compute.SetHost(ctx, h)
+	return err
+}
+
+// furtherAddresses returns the IPv4 addresses of a member besides that of the cluster.
+func (a *Agent) furtherAddresses() (all []string) {
+	self := net.ParseIP(a.cfg.Address())
+	if !self.IsGlobalUnicast() {
+		return nil
+	}
+	found, err := net.InterfaceAddrs()
+	if err != nil {
+		a.log.Warn("the addresses of the host cannot be read, and are open to the guests of other hosts", "err", err)
+	}
+	for _, f := range found {
+		if n, ok := f.(*net.IPNet); ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast() && !n.IP.Equal(self) {
+			all = append(all, n.IP.String())
+		}
+	}
+	all = all[:min(len(all), maxFurther)]
+	slices.Sort(all)
+	return all
+}
+
+// closedAddresses returns the further addresses of the other hosts.
+func (a *Agent) closedAddresses() (all []netip.Addr) {
+	for id, list := range a.network.locations.Addresses() {
+		for _, text := range list[1:] {
+			if addr, err := netip.ParseAddr(text); err == nil && id != a.cfg.Host {
+				all = append(all, addr)
+			}
+		}
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return slices.Compact(all)
 }
 
 // networkVersion returns a number that grows with every change of the cloud's network and of the places of instances.
@@ -45,7 +94,7 @@ func (a *Agent) applyCluster(ctx context.Context, d *network.Desired) error {
 	if addresses == nil {
 		return nil
 	}
-	c := netfw.Cluster{Self: addresses[a.cfg.Host]}
+	c := netfw.Cluster{Self: addresses[a.cfg.Host], Closed: a.closedAddresses()}
 	for _, addr := range addresses {
 		if addr != c.Self {
 			c.Hosts = append(c.Hosts, addr)

@@ -21,7 +21,7 @@ type Locations struct {
 
 	mu        sync.Mutex
 	version   uint64
-	addresses map[string]string // host -> address
+	addresses map[string]string // host -> its addresses, with spaces between them
 	hosts     map[string]string // instance -> host
 }
 
@@ -32,7 +32,10 @@ func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Lo
 		l.memory(rowHost, 0, l.addresses, func(row []byte) (string, error) {
 			var h Host
 			err := schema.Decode(row, &h)
-			return h.Address, err
+			if h.Address == "" {
+				return "", err
+			}
+			return strings.Join(append([]string{h.Address}, h.Further...), " "), err
 		}),
 		l.memory(rowInstance, accountLen, l.hosts, func(row []byte) (string, error) {
 			var i Instance
@@ -115,11 +118,15 @@ func (l *Locations) Version() uint64 {
 	return l.version
 }
 
-// Addresses returns the address of each host that has one.
-func (l *Locations) Addresses() map[string]string {
+// Addresses returns the addresses of each host that has any: Host.Address, then Host.Further.
+func (l *Locations) Addresses() map[string][]string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return maps.Clone(l.addresses)
+	all := make(map[string][]string, len(l.addresses))
+	for id, list := range l.addresses {
+		all[id] = strings.Fields(list)
+	}
+	return all
 }
 
 // Hosts returns the host of each instance that is neither stopped nor terminated.

@@ -253,6 +253,7 @@ type Host struct {
 	MemoryMiB    int64    `msg:"mm"`
 	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
 	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single machine
+	Further      []string `msg:"fa,omitempty"` // its other IPv4 addresses, which the other hosts close to their guests
 
 	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
 	Cordoned bool  `msg:"co,omitempty"` // it gets no further instances

@@ -415,8 +415,8 @@ func (z *FastLaunch) Msgsize() (s int) {
 func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.Problem == "" {
 		zb0001Len--
@@ -430,28 +430,32 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Cordoned == false {
+	if z.Further == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.Draining == false {
+	if z.Cordoned == false {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.Removed == false {
+	if z.Draining == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.Drained == 0 {
+	if z.Removed == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Lost == 0 {
+	if z.Drained == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
+	if z.Lost == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -495,26 +499,34 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendString(o, z.Address)
 		}
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "fa"
+			o = append(o, 0xa2, 0x66, 0x61)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.Further)))
+			for za0002 := range z.Further {
+				o = msgp.AppendString(o, z.Further[za0002])
+			}
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "co"
 			o = append(o, 0xa2, 0x63, 0x6f)
 			o = msgp.AppendBool(o, z.Cordoned)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "dg"
 			o = append(o, 0xa2, 0x64, 0x67)
 			o = msgp.AppendBool(o, z.Draining)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "rm"
 			o = append(o, 0xa2, 0x72, 0x6d)
 			o = msgp.AppendBool(o, z.Removed)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "dt"
 			o = append(o, 0xa2, 0x64, 0x74)
 			o = msgp.AppendInt64(o, z.Drained)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
 			o = msgp.AppendInt64(o, z.Lost)
@@ -622,6 +634,29 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Address")
 				return
 			}
+		case "fa":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Further")
+				return
+			}
+			if zb0003 > z26707251limitArrays {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			if cap(z.Further) >= int(zb0003) {
+				z.Further = (z.Further)[:zb0003]
+			} else {
+				z.Further = make([]string, zb0003)
+			}
+			for za0002 := range z.Further {
+				z.Further[za0002], bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Further", za0002)
+					return
+				}
+			}
 		case "co":
 			z.Cordoned, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -666,11 +701,15 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Host) Msgsize() (s int) {
-	s = 1 + 3 + msgp.StringPrefixSize + len(z.ID) + 3 + msgp.ArrayHeaderSize
+	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 3 + msgp.ArrayHeaderSize
 	for za0001 := range z.Zones {
 		s += msgp.StringPrefixSize + len(z.Zones[za0001])
 	}
-	s += 3 + msgp.StringPrefixSize + len(z.Architecture) + 3 + msgp.StringPrefixSize + len(z.Hypervisor) + 3 + msgp.StringPrefixSize + len(z.State) + 3 + msgp.StringPrefixSize + len(z.Problem) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.BootID) + 3 + msgp.StringPrefixSize + len(z.Address) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size
+	s += 3 + msgp.StringPrefixSize + len(z.Architecture) + 3 + msgp.StringPrefixSize + len(z.Hypervisor) + 3 + msgp.StringPrefixSize + len(z.State) + 3 + msgp.StringPrefixSize + len(z.Problem) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.BootID) + 3 + msgp.StringPrefixSize + len(z.Address) + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.Further {
+		s += msgp.StringPrefixSize + len(z.Further[za0002])
+	}
+	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 

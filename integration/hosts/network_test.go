@@ -88,6 +88,8 @@ func TestOneVPC(t *testing.T) {
 	} else {
 		r = shared(t)
 	}
+	r.hosts[1].run(t, "ip", "address", "add", "10.99.0.250/32", "dev", "eth0")
+	defer r.hosts[1].run(t, "ip", "address", "del", "10.99.0.250/32", "dev", "eth0")
 	one, other := r.newVPC(t), r.newVPC(t)
 	client, server, twin := one.launchOn(t, 0, "10.9.1.10"), one.launchOn(t, 1, "10.9.1.20"), other.launchOn(t, 2, "10.9.1.20")
 	inClient, inServer, inTwin := client.prints(t), server.prints(t), twin.prints(t)
@@ -105,7 +107,8 @@ func TestOneVPC(t *testing.T) {
 	inClient(fetch("10.9.1.20:7001"), "closed")
 	inClient("cat /sys/class/net/eth0/mtu", mtu)
 	inClient("wget -q -O - http://10.9.1.20:7000/large | wc -c", "1000000")
-	inTwin("ping -c 1 -W 2 10.9.1.10", "100% packet loss")
+	inTwin("ping -c 1 -W 2 "+clientIP, " 0% packet loss")
+	inTwin("(ping -c 1 -W 2 10.9.1.10 & ping -c 1 -W 2 10.99.0.250) | grep -c '100% packet loss'", "2") // another VPC, another host
 	inTwin("ping -c 1 -W 2 "+client.public, " 0% packet loss")
 
 	// The server's host sends from an address that it does not have. The group would let it in.

@@ -40,6 +40,10 @@ func (s Service) match() match {
 	return append(within(netip.PrefixFrom(s.Addr, s.Addr.BitLen()), false), m...)
 }
 
+func (s Service) rule() rule {
+	return rule{text: "service " + s.String(), exprs: join(s.match(), one(accept()))}
+}
+
 func (s Service) String() string {
 	return fmt.Sprintf("%s protocol %d", netip.AddrPortFrom(s.Addr, s.Port), s.Protocol)
 }
@@ -109,7 +113,10 @@ func toHost(o Outside) []rule {
 		rules = append(rules, o.Cluster.toHosts(o.Services)...)
 	}
 	for _, s := range o.Services {
-		rules = append(rules, rule{text: "service " + s.String(), exprs: join(s.match(), one(accept()))})
+		rules = append(rules, s.rule())
+	}
+	if o.Cluster != nil {
+		rules = append(rules, rule{text: "to other hosts", exprs: join(inSet(hosts, true, false), one(drop()))})
 	}
 	return append(rules, rule{text: "to the host", exprs: join(toThisHost(), one(drop()))})
 }

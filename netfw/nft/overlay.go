@@ -2,6 +2,7 @@ package nft
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -67,6 +68,8 @@ type Cluster struct {
 	Port int
 	// Hosts are the other hosts, with the MACs that they have on overlays.
 	Hosts map[netip.Addr]net.HardwareAddr
+	// Closed are further addresses of the other hosts.
+	Closed []netip.Addr
 	// Tunnel is the only interface by which they may come and go. Empty means any but the uplinks.
 	Tunnel string
 }
@@ -90,6 +93,9 @@ func (c *Cluster) compile() desiredObjects {
 		u.chains[0].rules = append(u.chains[0].rules, rule{text: fmt.Sprintf("VXLAN at %d only by %s", c.Port, c.Tunnel),
 			exprs: join(toPort(UDP, c.Port), match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(c.Tunnel)), drop()})})
 	}
+	for _, a := range c.Closed {
+		u.elements = append(u.elements, element{object{inet, hosts}, string(a.AsSlice()), ""})
+	}
 	for a, mac := range c.Hosts {
 		addr := string(a.AsSlice())
 		u.elements = append(u.elements, element{object{inet, hosts}, addr, ""}, element{object{inet, hostMACs}, addr + padded(mac), ""})
@@ -111,15 +117,17 @@ func (c *Cluster) guard(uplinks string) []rule {
 	}
 }
 
-// toHosts returns rules for packets from the uplinks that close the other hosts like this one. Masquerading would give a
-// guest's VXLAN packet the address of its host, so none leaves, whatever its destination.
+// toHosts returns rules for packets from the uplinks. A service at the cluster address of one host is open at those of
+// all. Masquerading would give a guest's VXLAN packet the address of its host, so none leaves, whatever its destination.
 func (c *Cluster) toHosts(services []Service) []rule {
 	rules := []rule{{text: fmt.Sprintf("VXLAN of a guest at %d", c.Port), exprs: join(toPort(UDP, c.Port), one(drop()))}}
 	for _, s := range services {
-		if !s.Addr.IsValid() || s.Addr.IsUnspecified() || s.Addr == c.Self || c.Hosts[s.Addr] != nil {
-			rules = append(rules, rule{text: "other hosts, like service " + s.String(),
-				exprs: join(inSet(hosts, true, false), toPort(s.Protocol, int(s.Port)), one(accept()))})
+		if s.Addr != c.Self && c.Hosts[s.Addr] == nil {
+			continue
+		}
+		for _, s.Addr = range slices.SortedFunc(maps.Keys(c.Hosts), netip.Addr.Compare) {
+			rules = append(rules, s.rule())
 		}
 	}
-	return append(rules, rule{text: "to other hosts", exprs: join(inSet(hosts, true, false), one(drop()))})
+	return rules
 }
