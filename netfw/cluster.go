@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/netfw/nft"
@@ -39,13 +40,13 @@ type Cluster struct {
 	Public map[netip.Addr]netip.Addr
 	// Silent is asked before each answer to ARP for a public address of this host. It reports that the address may have
 	// moved without this host's knowledge. Nil means never.
-	Silent func(public netip.Addr) bool
+	Silent link.Silent
 }
 
 // cluster is the applied Cluster. Its lock is taken before those of the Host.
 type cluster struct {
 	sync.Mutex
-	silent atomic.Pointer[func(netip.Addr) bool]
+	silent atomic.Pointer[link.Silent]
 	hosts  []netip.Addr
 	closed []netip.Addr
 	public *link.Overlay  // nil until the host has joined
@@ -129,9 +130,9 @@ func (h *Host) join(ctx context.Context, self netip.Addr) error {
 	h.underlay.Store(&u)
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
-	h.announcer = link.NewAnnouncer(ctx, card.Index, func(a netip.Addr) bool {
+	h.announcer = link.NewAnnouncer(ctx, card.Index, func(a netip.Addr, claimed time.Time) bool {
 		silent := *c.silent.Load()
-		return silent != nil && silent(a)
+		return silent != nil && silent(a, claimed)
 	})
 	return nil
 }

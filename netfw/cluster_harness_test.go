@@ -54,6 +54,8 @@ func (m *Member) Open(c Call, _ *Call) (err error) {
 
 func (m *Member) Apply(c Call, _ *Call) (err error) {
 	if c.Cluster.Self.IsValid() {
+		told := time.Now()
+		c.Cluster.Silent = func(_ netip.Addr, claimed time.Time) bool { return claimed.After(told) }
 		err = m.host.ApplyCluster(context.Background(), c.Cluster)
 	}
 	for _, n := range c.Networks {
@@ -106,6 +108,7 @@ type member struct {
 	addr     netip.Addr
 	further  []netip.Addr // its other addresses
 	ns       *link.Namespace
+	cut      bool // it is told nothing
 	process  *exec.Cmd
 	client   *rpc.Client
 }
@@ -228,7 +231,7 @@ func (r *region) apply() {
 				c.Cluster.Public[public] = g.host.addr
 			}
 		}
-		if m.client != nil {
+		if m.client != nil && !m.cut {
 			m.call("Apply", c)
 		}
 	}

@@ -203,6 +203,17 @@ func TestPublicAddressesFollow(t *testing.T) {
 	seenAs(t, r.lan, public+":102", farAddr)
 }
 
+func TestHostThatIsCutOffYieldsAnAddress(t *testing.T) {
+	r := newRegion(t, Call{Masquerade: true})
+	former := r.guest(0, "vpc-1", "10.1.0.10", "203.0.113.5", "sg-1")
+	seenAs(t, r.lan, "203.0.113.5:80", farAddr)
+	former.host.cut, r.guests = true, nil
+	r.place(1, "vpc-1", "10.1.0.11", "203.0.113.5", "sg-1")
+	eventually(t, "one host answers", func() bool {
+		return strings.Contains(shell(t, r.lan, "busybox arping -c 1 -w 1 -I br0 203.0.113.5 || true"), "Received 1 response")
+	})
+}
+
 // After each move the side that accepted a connection sends first. No group would let it begin one.
 func TestConnectionsOutliveMoves(t *testing.T) {
 	for _, masquerade := range []bool{true, false} {

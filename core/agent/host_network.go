@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute"
@@ -19,7 +20,8 @@ import (
 
 // hostNetwork records which instances are on the host's network, and what was applied for each VPC.
 type hostNetwork struct {
-	locations *compute.Locations // nil if machines have no network
+	locations *compute.Locations        // nil if machines have no network
+	reached   atomic.Pointer[time.Time] // when the lease was last renewed
 
 	mu      sync.Mutex // held while changes are applied
 	on      map[string]bool

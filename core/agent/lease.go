@@ -70,6 +70,7 @@ func (a *Agent) renew(ctx context.Context) error {
 		return err
 	}
 	a.leased.Store(true)
+	a.network.reached.Store(new(time.Now()))
 	return nil
 }
 

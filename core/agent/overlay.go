@@ -120,7 +120,11 @@ func (a *Agent) applyCluster(ctx context.Context, d *network.Desired) error {
 		}
 	}
 	c.Public = d.Public
-	c.Silent = func(public netip.Addr) bool { return holders[public] == "" || a.frozen(holders[public]) }
+	c.Silent = func(public netip.Addr, claimed time.Time) bool {
+		// A host that is cut off hears only by ARP that an address has moved. It believes that until it reaches the store.
+		reached := a.network.reached.Load()
+		return holders[public] == "" || a.frozen(holders[public]) || reached != nil && claimed.After(*reached)
+	}
 	return a.net.ApplyCluster(ctx, c)
 }
 

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -21,11 +22,15 @@ const (
 	announceInterval = 250 * time.Millisecond
 )
 
+// Silent reports whether an address may have moved away. claimed is when another machine last announced it, or zero if none
+// has since this one did.
+type Silent func(addr netip.Addr, claimed time.Time) bool
+
 // Announcer draws the packets for some addresses to this host, by ARP (RFC 826, RFC 5227). The process answers, not the
 // kernel, so that a host whose server is dead does not claim addresses that have moved. It is safe for concurrent use.
 type Announcer struct {
 	fallback int // index of the link for addresses that are in no subnet of the host
-	silent   func(netip.Addr) bool
+	silent   Silent
 	done     context.Context
 	stop     context.CancelFunc
 	work     sync.WaitGroup
@@ -33,12 +38,14 @@ type Announcer struct {
 	mu      sync.Mutex
 	clients map[int]*arp.Client        // by link index
 	held    map[netip.Addr]*arp.Client // nil for an address on a link without ARP
+	claimed map[netip.Addr]time.Time   // of held addresses; see Silent
 }
 
 // NewAnnouncer returns an Announcer without addresses. It announces each on the link whose subnet contains it, or else on
 // the link with the index fallback. It does not answer for an address while silent says so. The caller closes it.
-func NewAnnouncer(ctx context.Context, fallback int, silent func(netip.Addr) bool) *Announcer {
-	a := &Announcer{fallback: fallback, silent: silent, clients: map[int]*arp.Client{}, held: map[netip.Addr]*arp.Client{}}
+func NewAnnouncer(ctx context.Context, fallback int, silent Silent) *Announcer {
+	a := &Announcer{fallback: fallback, silent: silent, clients: map[int]*arp.Client{}, held: map[netip.Addr]*arp.Client{},
+		claimed: map[netip.Addr]time.Time{}}
 	a.done, a.stop = context.WithCancel(context.WithoutCancel(ctx))
 	return a
 }
@@ -48,6 +55,7 @@ func (a *Announcer) Hold(want map[netip.Addr]bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.held, func(addr netip.Addr, _ *arp.Client) bool { return !want[addr] })
+	maps.DeleteFunc(a.claimed, func(addr netip.Addr, _ time.Time) bool { return !want[addr] })
 	var fresh []netip.Addr
 	for addr := range want {
 		if _, ok := a.held[addr]; !ok {
@@ -97,17 +105,34 @@ func (a *Announcer) client(index int) (*arp.Client, error) {
 	return c, nil
 }
 
-func (a *Announcer) clientOf(addr netip.Addr) *arp.Client {
+// claim returns the socket on which an address is to be announced, or nil.
+func (a *Announcer) claim(addr netip.Addr) *arp.Client {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	delete(a.claimed, addr)
 	return a.held[addr]
+}
+
+// hear notes the announcement of a held address by another machine, and reports whether a message asks for one.
+func (a *Announcer) hear(c *arp.Client, p *arp.Packet) (asks bool, claimed time.Time) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if p.Operation != arp.OperationRequest || a.held[p.TargetIP] != c {
+		return false, claimed
+	}
+	if asks = p.SenderIP != p.TargetIP; !asks && !bytes.Equal(p.SenderHardwareAddr, c.HardwareAddr()) {
+		a.claimed[p.TargetIP] = time.Now()
+	}
+	return asks, a.claimed[p.TargetIP]
 }
 
 func (a *Announcer) answer(c *arp.Client) {
 	for a.done.Err() == nil {
-		// An error is a malformed message or a link that went down. The next read waits again.
 		p, _, err := c.Read()
-		if err == nil && p.Operation == arp.OperationRequest && p.SenderIP != p.TargetIP && a.clientOf(p.TargetIP) == c && !a.silent(p.TargetIP) {
+		if err != nil { // a malformed message, or a link that went down. The next read waits again.
+			continue
+		}
+		if asks, claimed := a.hear(c, p); asks && !a.silent(p.TargetIP, claimed) {
 			_ = c.Reply(p, c.HardwareAddr(), p.TargetIP) // the sender asks again
 		}
 	}
@@ -117,7 +142,7 @@ func (a *Announcer) announce(addrs []netip.Addr) {
 	all := net.HardwareAddr{0xff, 0xff, 0xff, 0xff, 0xff, 0xff}
 	for range announcements {
 		for _, addr := range addrs {
-			c := a.clientOf(addr)
+			c := a.claim(addr)
 			if c == nil {
 				continue
 			}
