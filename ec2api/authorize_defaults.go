@@ -82,30 +82,21 @@ func (s *Server) requestedSubnet(c *Call, prefix string) *network.Subnet {
 	if sub := s.network.Subnet(id); sub != nil && sub.Account == c.Account() {
 		return sub
 	}
-	vpc := s.network.DefaultVPC(c.Account())
-	if id != "" || c.Action != "RunInstances" || vpc == nil {
+	if id != "" || c.Action != "RunInstances" {
 		return nil
 	}
-	zone, subnets := s.namedZone(c), s.network.Subnets(c.Account())
-	for _, z := range s.network.Zones() { // a launch takes the first zone that has a default subnet
-		for _, sub := range subnets {
-			if sub.VPC == vpc.ID && sub.DefaultForZone && sub.Zone == z.Name && cmp.Or(zone, z.Name) == z.Name {
-				return s.network.Subnet(sub.ID)
-			}
-		}
-	}
-	return nil
+	sub, _ := s.network.DefaultSubnet(c.Account(), s.requestedZone(c)) // the launch reports the error
+	return sub
 }
 
-// namedZone returns the name of the Availability Zone that a request specifies by name or by ID, or "".
-func (s *Server) namedZone(c *Call) string {
+// requestedZone returns the Availability Zone that a request specifies by name or by ID, or gets without a subnet, or "".
+func (s *Server) requestedZone(c *Call) string {
 	name, id := c.first("Placement.AvailabilityZone", "AvailabilityZone"), c.first("Placement.AvailabilityZoneId", "AvailabilityZoneId")
-	for _, z := range s.network.Zones() {
-		if name == "" && z.ID == id {
-			return z.Name
-		}
+	if name == "" && id == "" && c.Action != "CreateSubnet" {
+		return c.zone
 	}
-	return name
+	z, _ := s.network.Zone(name, id) // the handler reports the error
+	return cmp.Or(z.Name, name)
 }
 
 // placementZone returns the Availability Zone in which a request creates resources, or "".
@@ -113,11 +104,7 @@ func (s *Server) placementZone(c *Call) string {
 	if sub := s.requestedSubnet(c, "NetworkInterface.*."); sub != nil {
 		return sub.Zone
 	}
-	zone := s.namedZone(c)
-	if zones := s.network.Zones(); zone == "" && c.Action == "CreateSubnet" && len(zones) > 0 {
-		return zones[0].Name
-	}
-	return zone
+	return s.requestedZone(c)
 }
 
 // ofVPC calls vpc with the VPC in which the request creates a resource.

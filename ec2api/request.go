@@ -17,6 +17,7 @@ type Call struct {
 	form   *query.Form
 	common model.Common
 	origin *launchOrigin // nil unless the call is a launch that was rewritten
+	zone   string        // that was chosen for a launch, once it is known
 }
 
 // Token returns the client token of the call. It is the zero token if the request has none.

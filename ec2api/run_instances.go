@@ -76,6 +76,10 @@ func (s *Server) runInstances(ctx context.Context, c *Call, in *model.RunInstanc
 	if c.origin != nil {
 		run.InstanceTags = run.InstanceTags.WithReserved(c.origin.tags)
 	}
+	run.AllowZone = func(zone string) error {
+		c.zone = zone
+		return s.authorize(ctx, c)
+	}
 	res, err := s.cfg.Compute.Run(ctx, c.Who, run)
 	if err != nil {
 		return nil, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -44,6 +45,10 @@ type RunInput struct {
 	CPUCredits       string
 
 	InstanceTags, VolumeTags, InterfaceTags tags.Set
+
+	// AllowZone may refuse a zone whose default subnet the launch is about to use. Hosts and placement groups have a say in
+	// the zone, so the caller cannot know it before. Nil allows all.
+	AllowZone func(zone string) error
 }
 
 // DefaultType is the instance type that EC2 uses if the request names none.
@@ -170,8 +175,28 @@ func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Princ
 		res.Instances = append(res.Instances, &i)
 		made = append(made, i.ID)
 	}
+	if err := in.allowZones(res.Instances); err != nil {
+		return nil, err
+	}
 	in.Token.Record(b, made...)
 	return res, c.finish()
+}
+
+func (in *RunInput) allowZones(made []*Instance) error {
+	if in.AllowZone == nil || !slices.ContainsFunc(in.Interfaces, func(r InterfaceRequest) bool { return r.Existing == "" && r.Subnet == "" }) {
+		return nil
+	}
+	allowed := map[string]bool{}
+	for _, i := range made {
+		if allowed[i.Zone] {
+			continue
+		}
+		if err := in.AllowZone(i.Zone); err != nil {
+			return err
+		}
+		allowed[i.Zone] = true
+	}
+	return nil
 }
 
 // zoneOf returns the availability zone that the instances must be in; empty means any.

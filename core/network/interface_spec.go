@@ -41,17 +41,24 @@ type Attach struct {
 // ResourceName is the host name type for names that contain the instance id.
 const ResourceName = "resource-name"
 
-// defaultSubnet returns the subnet for a launch that names none.
-func (tx *Tx) defaultSubnet(zone string) (*Subnet, error) {
-	st := tx.state()
-	d := st.defaults.get(tx.account)
+// DefaultSubnet returns the subnet for a launch that names none. An empty zone means the first that has one.
+func (s *Service) DefaultSubnet(account, zone string) (*Subnet, error) {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.defaultSubnet(account, zone)
+}
+
+// defaultSubnet is DefaultSubnet for a caller that holds s.mu.
+func (s *Service) defaultSubnet(account, zone string) (*Subnet, error) {
+	st := s.mu.state
+	d := st.defaults.get(account)
 	if d == nil || d.VPC == "" {
 		return nil, errs.New(errs.Invalid, NoDefaultVPC, "No default VPC for this user")
 	}
-	if zone != "" && tx.s.ZoneID(zone) == "" {
+	if zone != "" && s.ZoneID(zone) == "" {
 		return nil, invalid("Invalid availability zone: [%s]", zone)
 	}
-	for _, z := range tx.s.conf.Zones {
+	for _, z := range s.conf.Zones {
 		if zone != "" && z.Name != zone {
 			continue
 		}
@@ -70,7 +77,7 @@ func (tx *Tx) defaultSubnet(zone string) (*Subnet, error) {
 // subnet returns the subnet of a spec. The commit fails if the subnet is deleted meanwhile.
 func (tx *Tx) subnet(id, zone string) (*Subnet, error) {
 	if id == "" {
-		sub, err := tx.defaultSubnet(zone)
+		sub, err := tx.s.defaultSubnet(tx.account, zone)
 		if err != nil {
 			return nil, err
 		}

@@ -32,8 +32,8 @@ func (s *Service) FreeAddresses(sub *Subnet) int {
 	return usable(sub.CIDR) - len(s.mu.state.used[sub.ID])
 }
 
-// zone returns the zone of a new subnet, given by name or id.
-func (s *Service) zone(name, id string) (Zone, error) {
+// Zone returns the zone of a new subnet, given by name or id.
+func (s *Service) Zone(name, id string) (Zone, error) {
 	var names []string
 	for _, z := range s.conf.Zones {
 		if name == z.Name && (id == "" || id == z.ID) || name == "" && (id == "" || id == z.ID) {
@@ -57,7 +57,7 @@ func (s *Service) CreateSubnet(ctx context.Context, account string, spec SubnetS
 		if err != nil {
 			return err
 		}
-		zone, err := s.zone(spec.Zone, spec.ZoneID)
+		zone, err := s.Zone(spec.Zone, spec.ZoneID)
 		if err != nil {
 			return err
 		}
@@ -117,7 +117,7 @@ func (s *Service) CreateDefaultSubnet(ctx context.Context, account, zone string)
 		if err != nil {
 			return err
 		}
-		if _, err := s.zone(zone, ""); zone == "" || err != nil {
+		if _, err := s.Zone(zone, ""); zone == "" || err != nil {
 			return invalid("Value (%s) for parameter availabilityZone is invalid.", zone)
 		}
 		for _, have := range st.subnets.pick(st.inVPC.subnets.ids(vpc.ID)) {

@@ -266,6 +266,17 @@ func TestPermissions(t *testing.T) {
 			}
 		})
 	}
+	// A placement group leads a launch into a zone that it does not name.
+	f.policy(t, all)
+	for _, form := range []string{"CreatePlacementGroup&GroupName=near&Strategy=cluster", plain + "&Placement.GroupName=near&Placement.AvailabilityZone=us-east-1b"} {
+		if _, a := f.ask(t, f.nobody, f.fill(t, "Action="+form)); a.Code != "" {
+			t.Fatalf("%s: %+v", form, a)
+		}
+	}
+	f.policy(t, all, deny("ec2:*", "ARN:subnet/*", `"StringEquals": {"ec2:AvailabilityZone": "us-east-1b"}`))
+	if _, a := f.ask(t, f.nobody, f.fill(t, "Action="+plain+"&Placement.GroupName=near")); a.Code != denied {
+		t.Errorf("a launch into a zone that is denied: %+v", a)
+	}
 	// The refusal says who may not do what to what, and why.
 	f.policy(t, allow("ec2:StopInstances", "ARN:instance/<running>"))
 	for _, tc := range []struct{ form, says string }{
