@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 // The guests that another host may take over are behind a fence: the kernel stops their emulators when the lease of this host
@@ -40,7 +41,7 @@ func (a *Agent) holdLease(ctx context.Context) error {
 			if pause = lookEvery; !a.leased.Load() && kv.Alone(a.cfg.Store) || a.renew(a.life) != nil {
 				continue
 			}
-			pause = a.cfg.Lease / 8
+			pause = peer.UntilTick(a.cfg.Lease / 8) // all hosts at once, so that members store the renewals together
 			select {
 			case renewed <- struct{}{}:
 			default:
