@@ -15,15 +15,16 @@ import (
 var instances = flag.Int("hosts.instances", 5000, "how many instances BenchmarkManyInstances launches")
 
 // BenchmarkManyInstances launches instances of the test driver, 20 a call, by 4 clients. All members share this machine, so
-// the processor time of a member says more than the rates.
+// the processor time of a member says more than the rates. Then it adds a host, and compares what the others use at rest.
 func BenchmarkManyInstances(b *testing.B) {
-	for _, hosts := range []int{1, 3, 20, 21, 32} {
+	for _, hosts := range []int{1, 3, 20} {
 		b.Run(fmt.Sprint("hosts=", hosts), func(b *testing.B) {
 			r := new(region)
 			b.Cleanup(func() { r.end(b) })
-			r.start(b, hosts, "test", "--election-timeout", "5s", "--host-lease", "1m")
+			flags := []string{"--election-timeout", "5s", "--host-lease", "1m"}
+			r.start(b, hosts, "test", flags...)
 			perMember := func() (seconds float64) {
-				for _, h := range r.hosts {
+				for _, h := range r.hosts[:hosts] {
 					u, err := h.Usage()
 					must(b, err)
 					seconds += u.CPU.Seconds() / float64(hosts)
@@ -56,9 +57,18 @@ func BenchmarkManyInstances(b *testing.B) {
 			})
 			b.ReportMetric(float64(*instances)/time.Since(began).Seconds(), "running/s")
 			b.ReportMetric(perMember()-before, "cpu-s/member")
-			before = perMember()
-			time.Sleep(10 * time.Second)
-			b.ReportMetric((perMember()-before)*10, "idle-%/member")
+			idle := func(unit string) {
+				time.Sleep(3 * time.Second)
+				before := perMember()
+				time.Sleep(10 * time.Second)
+				b.ReportMetric((perMember()-before)*10, unit)
+			}
+			idle("idle-%/member")
+			if hosts > 1 {
+				r.add(b, "test", flags...)
+				r.settle(b)
+				idle("idle-%/member-with-one-more")
+			}
 		})
 	}
 }
