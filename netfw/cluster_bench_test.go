@@ -73,3 +73,23 @@ func BenchmarkBetweenHosts(b *testing.B) {
 		}
 	}
 }
+
+// How long a public address takes to another host, in a network with 5,000 interfaces that all have one. The three hosts are
+// told one after the other.
+func BenchmarkMoveAddress(b *testing.B) {
+	r := newRegion(b, Call{Masquerade: true})
+	from, to := r.guest(0, "vpc-1", "10.1.0.10", "203.0.113.5", "sg-1"), r.guest(1, "vpc-1", "10.1.0.11", "", "sg-1")
+	for k := range 5000 {
+		hi, lo := byte(1+k>>8), byte(k)
+		r.guests = append(r.guests, &resident{host: r.hosts[k%3], guest: guest{netID: "vpc-1", iface: netfw.Interface{
+			ID: fmt.Sprintf("eni-f%04x", k), MAC: net.HardwareAddr{2, 1, 0, 0, hi, lo}, Subnet: "subnet-2", Groups: []string{"sg-1"},
+			Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 2, hi, lo}), Public: netip.AddrFrom4([4]byte{198, 18, hi, lo})}}}}})
+	}
+	r.apply()
+	for b.Loop() {
+		to.iface.Addresses[0].Public, from.iface.Addresses[0].Public = from.iface.Addresses[0].Public, netip.Addr{}
+		r.apply()
+		seenAs(b, r.lan, "203.0.113.5:80", farAddr)
+		from, to = to, from
+	}
+}

@@ -100,7 +100,7 @@ const lanAddr = "10.0.0.254"
 // farAddr is another address of the machine outside, which guests can reach.
 const farAddr = "198.51.100.9"
 
-var secondSubnet = netip.MustParsePrefix("10.2.0.0/24")
+var secondSubnet = netip.MustParsePrefix("10.2.0.0/16")
 
 type member struct {
 	t        testing.TB
