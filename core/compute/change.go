@@ -27,6 +27,7 @@ type change struct {
 	limits  map[string]int64 // limits of the counters that grow
 	hosts   []schedule.Host  // read on first use
 	groups  []*openGroup
+	chosen  *Settings // of the account; read on first use
 }
 
 func (s *Service) begin(v kv.View, b *kv.Batch, account string) *change {

@@ -30,6 +30,11 @@ func (s *Service) newKey(ctx context.Context, r reader, who iam.Principal, id st
 	if err != nil {
 		return SealedKey{}, err
 	}
+	return s.newKeyBy(ctx, &settings, who, id, e, source)
+}
+
+// newKeyBy is newKey for a caller that has the settings.
+func (s *Service) newKeyBy(ctx context.Context, settings *Settings, who iam.Principal, id string, e Encryption, source *Content) (_ SealedKey, err error) {
 	if !e.On && !settings.Encrypt && !source.Key.Encrypted() {
 		if e.Key != "" {
 			err = errs.New(errs.Invalid, ParameterDependency, "The parameter KmsKeyId requires the parameter Encrypted to be set.")

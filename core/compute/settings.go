@@ -22,6 +22,18 @@ func getSettings(r reader, account string) (Settings, kv.Index, error) {
 	return all, v.Revision, err
 }
 
+// settings returns those of the change's account.
+func (c *change) settings() (Settings, error) {
+	if c.chosen == nil {
+		all, _, err := getSettings(c.v, c.account)
+		if err != nil {
+			return all, err
+		}
+		c.chosen = &all
+	}
+	return *c.chosen, nil
+}
+
 // Settings returns the settings of an account.
 func (s *Service) Settings(ctx context.Context, account string) (all Settings, err error) {
 	err = s.view(ctx, func(v kv.View) (err error) {

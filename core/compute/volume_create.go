@@ -122,7 +122,11 @@ func (c *change) newVolume(ctx context.Context, who iam.Principal, r *DiskReques
 	default:
 		d.From, d.Creating = *from.content(), true
 	}
-	d.Key, err = c.s.newKey(ctx, c.v, who, d.ID, r.Encryption, &d.From)
+	settings, err := c.settings()
+	if err != nil {
+		return nil, err
+	}
+	d.Key, err = c.s.newKeyBy(ctx, &settings, who, d.ID, r.Encryption, &d.From)
 	return d, err
 }
 

@@ -25,7 +25,7 @@ func leftRow(host, volume string) []byte { return []byte(rowLeft + host + "/" + 
 func (c *change) chooseMirrored(d *Volume, tagged tags.Set) error {
 	switch value, ok := tagged.Get(MirrorTag); {
 	case !ok:
-		all, _, err := getSettings(c.v, d.Account)
+		all, err := c.settings()
 		d.Mirrored = all.Mirror && !d.MultiAttach
 		return err
 	case value != "true" && value != "false":
