@@ -244,6 +244,7 @@ func set(settings []Sysctl) error {
 func router() []Sysctl {
 	return []Sysctl{
 		{"ipv4/ip_forward", "1"},
+		{"ipv4/ip_early_demux", "0"}, // or a socket is looked for with each packet that is only forwarded
 		// A tap gets the settings below "default" when it is moved to the namespace.
 		{"ipv4/conf/default/forwarding", "1"},
 		{"ipv4/conf/default/proxy_arp", "1"},

@@ -128,6 +128,9 @@ func (n *Namespace) EnsureTap(l netlink.Link, guest net.HardwareAddr, hosts []Ho
 		return err
 	}
 	if l.Attrs().Flags&unix.IFF_UP == 0 {
+		// A tap has a queue of its own. Like libvirt, spare its packets a second one; a kernel that refuses is only slower.
+		_ = n.Handle.QdiscReplace(&netlink.GenericQdisc{QdiscType: "noqueue",
+			QdiscAttrs: netlink.QdiscAttrs{LinkIndex: l.Attrs().Index, Parent: netlink.HANDLE_ROOT}})
 		if err := n.Handle.LinkSetUp(l); err != nil {
 			return fmt.Errorf("bring up %s: %w", name, err)
 		}

@@ -59,7 +59,7 @@ func (t *Table) aclChanges(p *plan, want []Subnet) {
 	}
 }
 
-// compileACLs returns a base chain that runs before those of the groups. Without ACLs there is none, and packets pay nothing.
+// compileACLs returns a base chain that runs before that of the groups. Without ACLs there is none, and packets pay nothing.
 func compileACLs(subnets []Subnet) (u desiredObjects) {
 	if len(subnets) == 0 {
 		return u
@@ -81,14 +81,13 @@ func compileACLs(subnets []Subnet) (u desiredObjects) {
 }
 
 func compileEntries(own []netip.Prefix, entries []ACLEntry, ingress bool) (rules []rule) {
-	pass := &expr.Verdict{Kind: expr.VerdictReturn}
 	for _, p := range own {
-		rules = append(rules, rule{text: "within " + p.String(), exprs: append(within(p, ingress), pass)})
+		rules = append(rules, rule{text: "within " + p.String(), exprs: append(within(p, ingress), back())})
 	}
 	for _, e := range entries {
 		text, verdict := "deny", match{&expr.Counter{}, drop()}
 		if e.Allow {
-			text, verdict = "allow", one(pass)
+			text, verdict = "allow", one(back())
 		}
 		s := services([]Rule{e.Rule})[0]
 		r := rule{text: fmt.Sprintf("%s %s, peer %s", text, s.text, e.CIDR), exprs: within(e.CIDR, ingress)}

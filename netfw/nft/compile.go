@@ -59,7 +59,7 @@ type element struct {
 }
 
 // format must change whenever the expressions of an existing text change. All chains are then filled again.
-const format = "format_3"
+const format = "format_4"
 
 // Names of the sets and maps that every table has.
 const (
@@ -115,6 +115,16 @@ func byPlace(key expr.MetaKey, chains string, places int) []rule {
 	return rules
 }
 
+// bySender returns rules that return if a group of the sender allows a packet. The group's chain says so by clearing the mark,
+// since an accept would skip the groups of the receiver. No group has the number 0.
+func bySender(places int) []rule {
+	rules := []rule{{text: "not allowed yet", exprs: setMark(1)}}
+	for _, r := range byPlace(expr.MetaKeyIIFNAME, outgoing, places) {
+		rules = append(rules, r, rule{text: "allowed", exprs: match{loadMeta(expr.MetaKeyMARK), equal(native32(0)), back()}})
+	}
+	return rules
+}
+
 func join(parts ...match) match {
 	var m match
 	for _, p := range parts {
@@ -164,8 +174,8 @@ func compileBase(f Firewall, places int) desiredObjects {
 			loadTo(regAddr, expr.PayloadBaseNetworkHeader, offset, length), &expr.Lookup{SourceRegister: reg, SetName: set})
 	}
 	guard := []rule{
-		drops("our own broadcast", looped()),
 		accepts("bound", from(bound, true)),
+		drops("our own broadcast", looped()),
 		accepts("loopback", iif("lo")),
 		accepts("bound IPv6", from(bound6, false)),
 		accepts("DHCP", within(netip.MustParsePrefix("0.0.0.0/32"), true), toPort(UDP, 67), fromPort(68), card),
@@ -176,13 +186,14 @@ func compileBase(f Firewall, places int) desiredObjects {
 	guardARP := []rule{accepts("bound", match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
 		loadTo(regAddr, expr.PayloadBaseNetworkHeader, 8, 6), loadTo(regAddr+2, expr.PayloadBaseNetworkHeader, 14, 4),
 		&expr.Lookup{SourceRegister: reg, SetName: bound}})}
-	out := slices.Concat([]rule{established, drops("broken", tracked(expr.CtStateBitINVALID))},
-		byPlace(expr.MetaKeyIIFNAME, outgoing, places), []rule{counted(expr.MetaKeyIIFNAME, deniedOut)})
-	in := slices.Concat([]rule{established}, byPlace(expr.MetaKeyOIFNAME, incoming, places), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
+	out := append(bySender(places), counted(expr.MetaKeyIIFNAME, deniedOut))
+	in := slices.Concat([]rule{established, drops("broken", tracked(expr.CtStateBitINVALID)),
+		verdict("the sender first", &expr.Verdict{Kind: expr.VerdictJump, Chain: "sender"})},
+		byPlace(expr.MetaKeyOIFNAME, incoming, places), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
 	local := []rule{accepts("loopback", iif("lo"))}
 	if f.Overlay {
 		// Each host applies the groups of its own guest, and passes nothing on for others.
-		out = append(out, accepts("from another host", iif(Overlay)))
+		out = append(out, verdict("from another host", back(), iif(Overlay)))
 		in = append(in, drops("from another host, to no guest", iif(Overlay)), accepts("to another host", oif(Overlay), iifNot(Uplink)))
 		local = append(local, drops("from another host", iif(Overlay)))
 	}
@@ -192,7 +203,7 @@ func compileBase(f Firewall, places int) desiredObjects {
 		for _, p := range f.Blocks { // groups and ACLs would take the sender for a guest
 			out = append(out, drops("from the uplink, with a source in "+p.String(), iif(Uplink), within(p, true)))
 		}
-		out = append(out, accepts("from the uplink", iif(Uplink)))
+		out = append(out, verdict("from the uplink", back(), iif(Uplink)))
 		for _, p := range hostsOnly() {
 			in = append(in, drops("to the uplink, but only hosts may ask "+p.String(), oif(Uplink), within(p, false)))
 		}
@@ -223,8 +234,8 @@ func compileBase(f Firewall, places int) desiredObjects {
 		{object{inet, format}, nil, nil},
 		base(inet, "guard", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept, guard),
 		base(arp, "guard", nftables.ChainTypeFilter, nftables.ChainHookRef(0), 0, nftables.ChainPolicyDrop, guardARP),
-		base(inet, "forward_out", nftables.ChainTypeFilter, nftables.ChainHookForward, -10, nftables.ChainPolicyDrop, out),
-		base(inet, "forward_in", nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyDrop, in),
+		{object{inet, "sender"}, nil, append(out, drops("all else"))},
+		base(inet, "forward", nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyDrop, in),
 		base(inet, "local", nftables.ChainTypeFilter, nftables.ChainHookInput, 0, nftables.ChainPolicyDrop, local),
 	}}
 	u.sets = sets(places)

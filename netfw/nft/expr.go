@@ -32,6 +32,10 @@ func storeMark() expr.Any {
 	return &expr.Meta{Key: expr.MetaKeyMARK, SourceRegister: true, Register: reg}
 }
 
+func setMark(v uint32) match {
+	return match{&expr.Immediate{Register: reg, Data: native32(v)}, storeMark()}
+}
+
 // loadTo returns an expression that loads a field of the packet to the given register.
 func loadTo(register uint32, base expr.PayloadBase, offset, length uint32) expr.Any {
 	return &expr.Payload{DestRegister: register, Base: base, Offset: offset, Len: length}
@@ -140,6 +144,8 @@ func tracked(states uint32) match {
 func native32(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v) }
 
 func accept() expr.Any { return &expr.Verdict{Kind: expr.VerdictAccept} }
+
+func back() expr.Any { return &expr.Verdict{Kind: expr.VerdictReturn} }
 
 func drop() expr.Any { return &expr.Verdict{Kind: expr.VerdictDrop} }
 

@@ -151,9 +151,9 @@ func compileRules(rules []Rule, ingress bool) []rule {
 			byPeer[r.CIDR.Masked()] = append(byPeer[r.CIDR.Masked()], r)
 		}
 	}
-	direction := " to "
+	direction, allow := " to ", append(setMark(0), back()) // see bySender
 	if ingress {
-		direction = " from "
+		direction, allow = " from ", one(accept())
 	}
 	type use struct {
 		service
@@ -181,7 +181,7 @@ func compileRules(rules []Rule, ingress bool) []rule {
 			r := rule{text: u.text + direction + strings.Join(texts, ",")}
 			r.match(family(u.v4)...)
 			r.within(loadAddr(u.v4, ingress), addrType(u.v4), part)
-			r.service(u.service, accept())
+			r.service(u.service, allow...)
 			out = append(out, r)
 		}
 	}
@@ -191,7 +191,7 @@ func compileRules(rules []Rule, ingress bool) []rule {
 				set := memberSet(group, v4).name
 				r := rule{text: s.text + direction + "@" + set}
 				r.match(inSet(set, v4, ingress)...)
-				r.service(s, accept())
+				r.service(s, allow...)
 				out = append(out, r)
 			}
 		}

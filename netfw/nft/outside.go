@@ -71,7 +71,7 @@ func compileOutside(o Outside) desiredObjects {
 	guard := []rule{{text: "unplugged taps " + o.Taps, exprs: join(named(expr.MetaKeyIIFNAME, o.Taps), one(drop()))}}
 	var u desiredObjects
 	if o.Cluster != nil {
-		u, guard = o.Cluster.compile(), append(guard, o.Cluster.guard(o.Uplinks)...)
+		u, guard = o.Cluster.compile(), append(o.Cluster.guard(o.Taps, o.Uplinks), guard...)
 	}
 	u.chains = append(u.chains, chain{object{inet, format}, nil, nil},
 		chain{object{inet, "guard"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -300, nftables.ChainPolicyAccept}, guard},

@@ -104,8 +104,8 @@ func (c *Cluster) compile() desiredObjects {
 }
 
 // guard returns rules that let a VXLAN packet in only from a host, and only with that host's MAC inside.
-func (c *Cluster) guard(uplinks string) []rule {
-	by, way := match{loadMeta(expr.MetaKeyIIFNAME), differs([]byte(uplinks))}, "not by "+uplinks
+func (c *Cluster) guard(taps, uplinks string) []rule {
+	by, way := match{loadMeta(expr.MetaKeyIIFNAME), differs([]byte(taps)), differs([]byte(uplinks))}, "not by "+taps+" or "+uplinks
 	if c.Tunnel != "" {
 		by, way = iif(c.Tunnel), "by "+c.Tunnel
 	}
