@@ -48,6 +48,10 @@ func NewMachine(r Reader, s kv.Shard) (*Machine, error) {
 // Record returns the record of the shard after the last call of Apply.
 func (m *Machine) Record() Record { return m.rec }
 
+// Counters returns the new values of the counters after a successful Apply, in the order of the additions. They are valid
+// until the next call.
+func (m *Machine) Counters() []int64 { return m.adds }
+
 // Check checks the conditions of b. For the first one that does not hold it returns a *Refusal.
 func (m *Machine) Check(r Reader, b *kv.Batch) error {
 	var seen kv.Index

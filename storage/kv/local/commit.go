@@ -75,6 +75,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 		// Pebble accepts every batch that the machine builds. So its state is unknown after an error.
 		return 0, sh.st.guard.fail("apply", "store", fmt.Errorf("%w: %w", kv.ErrUnknownOutcome, err))
 	}
+	sh.rows.keepCounters(b, index, sh.mu.machine.Counters())
 	sh.tail.append(index, event)
 	return index, nil
 }

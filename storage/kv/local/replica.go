@@ -54,6 +54,7 @@ func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position ui
 		st.conflict.Add(1)
 		return 0, refusal
 	}
+	sh.rows.keepCounters(b, index, sh.mu.machine.Counters())
 	sh.publish(index, event)
 	st.commits.Add(1)
 	return index, nil

@@ -2,6 +2,7 @@ package local
 
 import (
 	"bytes"
+	"encoding/binary"
 	"hash/maphash"
 	"io"
 	"slices"
@@ -142,4 +143,34 @@ func (r *cachedReader) write(b *kv.Batch, apply func() error) error {
 		set.Unlock()
 	}
 	return apply()
+}
+
+// keepCounters adds the counters that b has just changed, since the next addition reads them again. The caller must still
+// hold the shard's lock.
+func (r *cachedReader) keepCounters(b *kv.Batch, index kv.Index, values []int64) {
+	for i := range b.Ops {
+		o := &b.Ops[i]
+		if o.Kind != kv.OpAdd {
+			continue
+		}
+		if size := fsm.PrefixLen + len(o.Key) + fsm.RevisionLen + kv.CounterLen; size <= maxCachedRow {
+			key := fsm.AppendKey(make([]byte, 0, size), r.shard, o.Key)
+			data := append(binary.BigEndian.AppendUint64(key, uint64(index)), kv.EncodeCounter(values[0])...)
+			set, hash := r.cache.locate(key)
+			r.add(set, key, cachedRow{data: data, hash: hash, keyLen: uint32(len(key)), readAt: r.writes.Load()})
+		}
+		values = values[1:]
+	}
+}
+
+// unchangedSince returns the value of a user's key if it is cached, and was not written after the commit index.
+func (r *cachedReader) unchangedSince(index kv.Index, key []byte) (kv.Value, bool) {
+	key = fsm.AppendKey(make([]byte, 0, 128), r.shard, key)
+	set, hash := r.cache.locate(key)
+	stored, _ := r.lookup(set, key, hash)
+	if len(stored) == 0 { // a key that does not exist may have been deleted since
+		return kv.Value{}, false
+	}
+	rev, data, err := fsm.Split(stored)
+	return kv.Value{Data: bytes.Clone(data), Revision: rev}, err == nil && rev <= index
 }

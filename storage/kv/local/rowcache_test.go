@@ -37,3 +37,32 @@ func TestReadDuringWrite(t *testing.T) {
 		}
 	}
 }
+
+func TestViewsOfACachedCounter(t *testing.T) {
+	st, err := Open(Default(t.TempDir()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer st.Close()
+	var views []kv.View
+	for range 3 {
+		var b kv.Batch
+		b.Add([]byte("other"), 100)
+		b.Add([]byte("k"), 1)
+		if _, err := st.Commit(t.Context(), 0, &b); err != nil {
+			t.Fatal(err)
+		}
+		v, err := st.View(t.Context(), 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer v.Close()
+		views = append(views, v)
+	}
+	for i, v := range views {
+		got, err := v.Get([]byte("k"))
+		if n, _ := kv.DecodeCounter(got.Data); err != nil || n != int64(i+1) || got.Revision != v.Index() {
+			t.Errorf("view %d has %+v, %v", i, got, err)
+		}
+	}
+}

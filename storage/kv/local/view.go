@@ -16,6 +16,7 @@ import (
 type view struct {
 	st     *Store
 	shard  kv.Shard
+	rows   *cachedReader
 	snap   *pebble.Snapshot
 	index  kv.Index
 	closed atomic.Bool
@@ -27,7 +28,7 @@ func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &view{st: st, shard: s, snap: st.db.NewSnapshot()}
+	v := &view{st: st, shard: s, rows: &sh.rows, snap: st.db.NewSnapshot()}
 	st.views.Add(1)
 	rec, err := fsm.ReadRecord(v.snap, s) // the record in the snapshot has the right index, so no lock is needed
 	if err == nil {
@@ -49,6 +50,9 @@ func (v *view) Index() kv.Index { return v.index }
 func (v *view) Get(key []byte) (kv.Value, error) {
 	if v.closed.Load() {
 		return kv.Value{}, kv.ErrClosed
+	}
+	if value, ok := v.rows.unchangedSince(v.index, key); ok {
+		return value, nil
 	}
 	return get(v.snap, v.shard, key)
 }
