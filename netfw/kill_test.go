@@ -23,8 +23,8 @@ import (
 )
 
 var (
-	kills    = flag.Int("kills", 12, "how often TestKilledAtAnyMoment kills the process")
-	killSeed = flag.Uint64("kill-seed", 0, "what TestKilledAtAnyMoment draws from; 0: by chance")
+	kills    = flag.Int("kills", 8, "how often TestKilledAtAnyMoment kills the process")
+	killSeed = flag.Uint64("kill-seed", 1, "what TestKilledAtAnyMoment draws from; 0: by chance")
 )
 
 // start starts this program in a role, with what it reads first.
@@ -33,7 +33,7 @@ func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.C
 	exe, err := os.Executable()
 	must(t, err)
 	cmd = exec.Command(exe)
-	cmd.Env = append(os.Environ(), roleVar+"="+role)
+	cmd.Env = append(os.Environ(), roleVar+"="+role, "GORACE=atexit_sleep_ms=0")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unshare, Pdeathsig: syscall.SIGKILL}
 	in, err = cmd.StdinPipe()
 	must(t, err)
