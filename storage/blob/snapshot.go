@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 
+	"github.com/aureole-cloud/aureole/storage/syncmark"
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
@@ -63,6 +64,9 @@ func (h *Hold) snapshot(dir string) error {
 		return err
 	}
 	if err := d.index.db.Checkpoint(d.fs.PathJoin(dir, "index")); err != nil {
+		return fmt.Errorf("index: %w", err)
+	}
+	if err := syncmark.TrimCopy(d.fs, d.fs.PathJoin(dir, "index")); err != nil {
 		return fmt.Errorf("index: %w", err)
 	}
 	names, err := d.fs.List(d.segmentDir())

@@ -7,6 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/syncmark"
 )
 
 // Usage returns figures for metrics. After Close they are all zero.
@@ -69,6 +70,9 @@ func (st *Store) checkpoint(dir string) error {
 		if damage := st.mark.CheckManifest(); damage != nil {
 			return damage // Pebble only returns "unexpected EOF"
 		}
+		return err
+	}
+	if err := syncmark.TrimCopy(st.cfg.FS, dir); err != nil {
 		return err
 	}
 	return st.mark.CheckCopy(dir, durable)
