@@ -8,6 +8,7 @@
 //   - Maps do not depend on one another: they can be deleted in any order. After [Store.Delete] and [Store.Collect],
 //     exactly the chunks that another map needs are left.
 //   - A block is compared with its hash before it is returned. Damage is [ErrDamaged].
+//   - A write never relies on a chunk without reading it, and replaces a damaged one.
 //   - A process may be killed anywhere, and several may use the store at once: every commit checks what it has read,
 //     and the name of an object is never used twice.
 //
@@ -21,6 +22,7 @@
 //	chunk.p<page>          the hashes of its blocks
 //	chunk.r<page>          how many maps have it
 //	chunk.c<hash>          how many blocks of pages have it, and the name of its object
+//	chunk.d<hash>          the object that a read has found damaged
 //	chunk.g<object>        an object that no chunk has, and the map for which it is being uploaded, if any
 //
 // # What it may not know

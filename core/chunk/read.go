@@ -29,18 +29,36 @@ func (s *Store) Read(ctx context.Context, id string, k Key, index int64) ([]byte
 	if object == "" {
 		return make([]byte, Size), nil
 	}
+	block, err := s.load(ctx, k, h, object)
+	if err == nil {
+		return block, nil
+	}
+	if errors.Is(err, ErrDamaged) {
+		recorded := s.update(ctx, func(t *tx) {
+			t.require(id, sealed)
+			if t.object(h) == object && t.get(damageRow(h)) != object {
+				t.set(damageRow(h), object)
+			}
+		})
+		if errors.Is(recorded, ErrNoMap) { // deleted meanwhile, which is no damage
+			return nil, recorded
+		}
+		err = errors.Join(err, recorded)
+	}
+	return nil, fmt.Errorf("block %d of %s: %w", index, id, err)
+}
+
+// load returns the verified block in an object. If that is missing or wrong, the error is ErrDamaged.
+func (s *Store) load(ctx context.Context, k Key, h Hash, object string) ([]byte, error) {
 	body, err := s.download(ctx, object)
 	if err == nil {
 		if body, err = s.decode(k, h, body); err == nil {
 			return body, nil
 		}
 	} else if kind := errs.KindOf(err); kind != errs.NotFound && kind != errs.Corrupt {
-		return nil, fmt.Errorf("block %d of %s: %w", index, id, err)
-	}
-	if err := s.run(ctx, func(t *tx) { t.require(id, sealed) }); err != nil { // deleted meanwhile, which is no damage
 		return nil, err
 	}
-	return nil, fmt.Errorf("%w: block %d of %s in %s: %s", ErrDamaged, index, id, objectPrefix+object, err.Error())
+	return nil, fmt.Errorf("%w: %s: %s", ErrDamaged, objectPrefix+object, err.Error())
 }
 
 func (s *Store) download(ctx context.Context, object string) ([]byte, error) {

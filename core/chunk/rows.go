@@ -15,6 +15,7 @@ import (
 // The prefixes of rows; see the package comment.
 const (
 	rowChunk    = "chunk.c"
+	rowDamage   = "chunk.d"
 	rowGarbage  = "chunk.g"
 	rowHead     = "chunk.h"
 	rowMap      = "chunk.m"
@@ -34,6 +35,7 @@ const pageBlocks = 256
 type page [pageBlocks]Hash
 
 func chunkRow(h Hash) string     { return rowChunk + string(h[:]) }
+func damageRow(h Hash) string    { return rowDamage + string(h[:]) }
 func mapPrefix(id string) string { return rowMap + id + "/" }
 func mapRow(id string, n int64) string {
 	return string(binary.BigEndian.AppendUint64([]byte(mapPrefix(id)), uint64(n)))
@@ -118,6 +120,12 @@ func (t *tx) countChunks(delta int64, hashes ...Hash) {
 			t.set(rowGarbage+object, noMap)
 		}
 	}
+}
+
+// object returns the name of a chunk's object, or "" if there is no such chunk.
+func (t *tx) object(h Hash) string {
+	value := t.get(chunkRow(h))
+	return value[min(len(value), kv.CounterLen):]
 }
 
 // noMap is the value of a row of garbage that is not being uploaded.

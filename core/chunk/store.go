@@ -166,6 +166,9 @@ func (s *Store) Maps(ctx context.Context) (all []string, err error) {
 
 // Collect deletes the objects that no map needs, and those of interrupted writes to maps that are no longer open.
 func (s *Store) Collect(ctx context.Context) error {
+	if _, err := s.knownDamage(ctx); err != nil {
+		return err
+	}
 	for from := ""; ; {
 		var rows []string
 		var claimed map[string]string

@@ -27,7 +27,8 @@ const writeAtOnce = 32
 // errReleased means that a chunk or an object went away between the look for it and the commit.
 var errReleased = errors.New("chunk: released during a write")
 
-// Write sets blocks of an open map, all or none. It uploads those whose content is not stored yet.
+// Write sets blocks of an open map, all or none. It uploads those whose content is not stored yet, or is damaged;
+// that repairs all maps with it.
 func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (err error) {
 	hashes, content := map[int64]Hash{}, map[Hash][]byte{}
 	for _, b := range slices.Backward(blocks) { // the last one for an index counts
@@ -40,10 +41,14 @@ func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (e
 		}
 	}
 	delete(content, Hash{})
+	damaged, err := s.verify(ctx, k, content)
+	if err != nil {
+		return err
+	}
 	for range maxTries {
 		var objects map[Hash]string
-		if objects, err = s.upload(ctx, id, k, content); err == nil {
-			err = s.update(ctx, func(t *tx) { t.link(id, hashes, objects) })
+		if objects, err = s.upload(ctx, id, k, content, damaged); err == nil {
+			err = s.update(ctx, func(t *tx) { t.link(id, hashes, objects, damaged) })
 		}
 		if err != nil {
 			err = errors.Join(err, s.abandon(ctx, objects))
@@ -55,14 +60,14 @@ func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (e
 	return err
 }
 
-// upload stores the content that no chunk has, and returns the names of the objects, also after an error. They are
+// upload stores the content that no good chunk has, and returns the names of the objects, also after an error. They are
 // recorded as garbage first, so that a crash leaves no object that nothing knows of.
-func (s *Store) upload(ctx context.Context, id string, k Key, content map[Hash][]byte) (objects map[Hash]string, err error) {
+func (s *Store) upload(ctx context.Context, id string, k Key, content map[Hash][]byte, damaged map[Hash]string) (objects map[Hash]string, err error) {
 	err = s.update(ctx, func(t *tx) {
 		t.require(id, open)
 		objects = map[Hash]string{}
 		for h := range content {
-			if t.get(chunkRow(h)) == "" {
+			if have := t.object(h); have == "" || have == damaged[h] {
 				objects[h] = rand.Text()
 				t.set(rowGarbage+objects[h], id)
 			}
@@ -86,12 +91,17 @@ func (s *Store) upload(ctx context.Context, id string, k Key, content map[Hash][
 }
 
 // link makes chunks of uploaded objects and enters blocks into a map.
-func (t *tx) link(id string, hashes map[int64]Hash, objects map[Hash]string) {
+func (t *tx) link(id string, hashes map[int64]Hash, objects, damaged map[Hash]string) {
 	t.require(id, open)
 	for h, object := range objects {
 		switch {
 		case t.get(rowGarbage+object) != id:
 			t.fail(errReleased)
+		case damaged[h] != "" && t.object(h) == damaged[h]:
+			n, _ := t.count(chunkRow(h), 0)
+			t.set(rowGarbage+damaged[h], noMap)
+			t.set(rowGarbage+object, "")
+			t.set(chunkRow(h), counted(n, object))
 		case t.get(chunkRow(h)) != "": // another write was faster
 			t.set(rowGarbage+object, noMap)
 		default:

@@ -56,6 +56,9 @@ func (s *Service) importBlocks(ctx context.Context, id, parent string, key chunk
 			return nil
 		})
 	})
+	if err == nil && parent != "" {
+		err = s.chunks.Repair(ctx, id, key, blocks.Disk)
+	}
 	return errors.Join(err, blocks.Disk.Close())
 }
 

@@ -1,0 +1,82 @@
+package chunk
+
+import (
+	"context"
+	"errors"
+	"io"
+	"math"
+)
+
+// verify reads the chunks that have some of the content already. It returns the objects of those that are damaged.
+func (s *Store) verify(ctx context.Context, k Key, content map[Hash][]byte) (map[Hash]string, error) {
+	objects := map[Hash]string{}
+	err := s.run(ctx, func(t *tx) {
+		for h := range content {
+			if object := t.object(h); object != "" {
+				objects[h] = object
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	for h, object := range objects {
+		if _, err := s.load(ctx, k, h, object); err == nil {
+			delete(objects, h)
+		} else if !errors.Is(err, ErrDamaged) {
+			return nil, err
+		}
+	}
+	return objects, nil
+}
+
+// knownDamage returns the chunks that reads have found damaged. It forgets those that were repaired or deleted since.
+func (s *Store) knownDamage(ctx context.Context) (map[Hash]bool, error) {
+	damaged := map[Hash]bool{}
+	for from := ""; ; {
+		var rows []string
+		err := s.update(ctx, func(t *tx) {
+			rows = t.list(rowDamage, from, rowsAtOnce)
+			for _, row := range rows {
+				if h := Hash([]byte(row[len(rowDamage):])); t.object(h) == t.get(row) {
+					damaged[h] = true
+				} else {
+					t.set(row, "")
+				}
+			}
+		})
+		if err != nil || len(rows) < rowsAtOnce {
+			return damaged, err
+		}
+		from = rows[len(rows)-1] + "\x00"
+	}
+}
+
+// Repair writes those blocks of an open map again whose chunks are known to be damaged. disk has the content of the map.
+func (s *Store) Repair(ctx context.Context, id string, k Key, disk io.ReaderAt) error {
+	damaged, err := s.knownDamage(ctx)
+	if err != nil || len(damaged) == 0 {
+		return err
+	}
+	var rows []string
+	if err := s.run(ctx, func(t *tx) { rows = t.list(mapPrefix(id), "", math.MaxInt) }); err != nil {
+		return err
+	}
+	for _, row := range rows {
+		var p *page
+		if err := s.run(ctx, func(t *tx) { p = t.page(t.get(row)) }); err != nil {
+			return err
+		}
+		blocks := func(yield func(int64, bool) bool) {
+			for i, h := range p {
+				if damaged[h] && !yield(pageNumber(row)*pageBlocks+int64(i), true) {
+					return
+				}
+			}
+		}
+		if err := s.Import(ctx, id, k, disk, blocks, func(int) error { return nil }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
