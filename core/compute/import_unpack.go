@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"strings"
 )
 
 const (
@@ -73,11 +74,14 @@ func (s *Service) unpack(ctx context.Context, u *unpacked, body io.Reader) (err 
 		return s.unpackDisk(ctx, u, r)
 	}
 	archive, before := tar.NewReader(r), len(u.disks)
+	described := 0
 	for range maxEntries {
 		entry, err := archive.Next()
 		switch {
 		case errors.Is(err, io.EOF) && len(u.disks) == before:
 			return badArchive("the archive has no disk")
+		case errors.Is(err, io.EOF) && len(u.disks)-before < described:
+			return badArchive("a disk that its OVF file names is missing; it may be cut off")
 		case errors.Is(err, io.EOF):
 			_, err = io.Copy(io.Discard, r) // gzip's checksum comes last
 			return err
@@ -87,6 +91,8 @@ func (s *Service) unpack(ctx context.Context, u *unpacked, body io.Reader) (err 
 		case u.boot[entry.Name] != nil && entry.Size <= maxBootFile:
 			*u.boot[entry.Name], err = s.storeFile(ctx, u.name, Part{entry.Name, archive})
 			delete(u.boot, entry.Name)
+		case strings.HasSuffix(entry.Name, ".ovf"):
+			described, err = countDisks(archive)
 		case diskName.MatchString(entry.Name):
 			var disk io.Reader
 			if disk, err = gunzip(archive); err == nil {
@@ -98,6 +104,20 @@ func (s *Service) unpack(ctx context.Context, u *unpacked, body io.Reader) (err 
 		}
 	}
 	return badArchive("the archive has too many files")
+}
+
+// fileReference matches an element of an OVF file that names another file of its package.
+var fileReference = regexp.MustCompile(`<(?:\w+:)?File\s[^>]*href=["']([^"']*)`)
+
+// countDisks returns how many disks an OVF file names in its first MiB.
+func countDisks(ovf io.Reader) (n int, err error) {
+	text, err := io.ReadAll(io.LimitReader(ovf, 1<<20))
+	for _, m := range fileReference.FindAllSubmatch(text, maxEntries) {
+		if diskName.Match(m[1]) {
+			n++
+		}
+	}
+	return n, err
 }
 
 func hasMagic(r *bufio.Reader, at int, magic string) (bool, error) {

@@ -10,6 +10,7 @@ import (
 	"io"
 	"iter"
 	"os"
+	"os/exec"
 	"slices"
 	"strconv"
 
@@ -155,25 +156,35 @@ type extent struct {
 	Start, Length int64
 	Depth         int // of the file that decides its content; 0 is the top
 	Zero, Data    bool
+	Offset        int64 // in that file; 0 for compressed data
 }
 
-// Blocks returns the numbers of a disk's blocks of blockSize bytes in ascending order, and for each whether it may hold
-// other bytes than zeros. If layers is 0, these are the blocks with data. Otherwise they are the blocks that the top
-// layers, as many as given, have changed.
-func Blocks(ctx context.Context, d *hypervisor.Disk, blockSize int64, layers int) (iter.Seq2[int64, bool], error) {
-	cmd := tool(ctx, d.Key, "qemu-img", "map", "--output=json", source(d))
+// eachExtent runs qemu-img map and calls f with what it prints.
+func eachExtent(ctx context.Context, cmd *exec.Cmd, f func(extent)) error {
 	r, w := io.Pipe()
 	defer r.Close()
 	cmd.Stdout = w
 	done := make(chan error, 1)
 	go func() { done <- errors.Join(run(ctx, cmd), w.Close()) }()
 
-	var data, wanted bitset
 	list := json.NewDecoder(r)
 	_, err := list.Token()
 	for err == nil && list.More() {
 		var e extent
-		err = list.Decode(&e)
+		if err = list.Decode(&e); err == nil {
+			f(e)
+		}
+	}
+	_, drained := io.Copy(io.Discard, r)
+	return cmp.Or(<-done, err, drained)
+}
+
+// Blocks returns the numbers of a disk's blocks of blockSize bytes in ascending order, and for each whether it may hold
+// other bytes than zeros. If layers is 0, these are the blocks with data. Otherwise they are the blocks that the top
+// layers, as many as given, have changed.
+func Blocks(ctx context.Context, d *hypervisor.Disk, blockSize int64, layers int) (iter.Seq2[int64, bool], error) {
+	var data, wanted bitset
+	err := eachExtent(ctx, tool(ctx, d.Key, "qemu-img", "map", "--output=json", source(d)), func(e extent) {
 		if d.Backing != nil && d.Backing.Export != "" && !e.Data { // see package nbd
 			e.Zero = true
 		}
@@ -184,9 +195,8 @@ func Blocks(ctx context.Context, d *hypervisor.Disk, blockSize int64, layers int
 		if e.Depth < layers || layers == 0 && !e.Zero {
 			wanted.add(first, end)
 		}
-	}
-	_, drained := io.Copy(io.Discard, r)
-	if err := cmp.Or(<-done, err, drained); err != nil {
+	})
+	if err != nil {
 		return nil, fmt.Errorf("blocks of %s: %w", d.Path, err)
 	}
 	return func(yield func(int64, bool) bool) {

@@ -1,7 +1,6 @@
 package image
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os/exec"
@@ -32,11 +31,19 @@ func tool(ctx context.Context, key hypervisor.Key, name string, args ...string) 
 	return cmd
 }
 
+// headBuffer keeps the first 4 KiB that are written to it.
+type headBuffer []byte
+
+func (b *headBuffer) Write(p []byte) (int, error) {
+	*b = append(*b, p[:min(len(p), 4096-len(*b))]...)
+	return len(p), nil
+}
+
 // run runs a tool. Its error has what the tool said.
 func run(ctx context.Context, cmd *exec.Cmd) error {
 	runtime.LockOSThread() // Pdeathsig is sent when the thread ends that started the process
 	defer runtime.UnlockOSThread()
-	var out bytes.Buffer
+	var out headBuffer
 	cmd.Stderr = &out
 	err := cmd.Run()
 	if err == nil {
@@ -45,7 +52,7 @@ func run(ctx context.Context, cmd *exec.Cmd) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	said := strings.TrimSpace(out.String())
+	said := strings.TrimSpace(string(out))
 	if strings.Contains(said, "No space left on device") {
 		err = fmt.Errorf("%w: %w", syscall.ENOSPC, err)
 	}

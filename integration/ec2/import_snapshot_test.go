@@ -22,10 +22,13 @@ func TestImportSnapshot(t *testing.T) {
 	must(dir, os.WriteFile(filepath.Join(dir, "disk.raw"), append(raw, make([]byte, blockSize)...), 0o600))(t)
 	pack := exec.Command("sh", "-ec", `qemu-img convert -O vmdk -o subformat=streamOptimized disk.raw disk.vmdk; gzip -k disk.raw; echo >disk.ovf
 		tar cf disk.ova disk.ovf disk.vmdk; tar czf two.tgz disk.raw disk.vmdk; tar cf none.ova disk.ovf; head -c -6 disk.raw.gz >cut.gz
+		qemu-img convert -O qcow2 disk.raw whole; head -c -5000 whole >cut.qcow2
+		echo '<Envelope><References><File ovf:href="disk.vmdk"/><File ovf:href="2.vmdk"/></References></Envelope>' >two.ovf; tar cf cut.ova two.ovf disk.vmdk
 		qemu-img create -q -f qcow2 -F raw -b /etc/passwd chained 1M; gzip chained`)
 	pack.Dir = dir
 	must(pack.Output())(t)
-	faults := map[string]string{"disk.raw.gz": "", "disk.ova": "", "two.tgz": "several disks", "none.ova": "no disk", "cut.gz": "cut off", "chained.gz": "another file"}
+	faults := map[string]string{"disk.raw.gz": "", "disk.ova": "", "two.tgz": "several disks", "none.ova": "no disk", "cut.gz": "cut off", "chained.gz": "another file",
+		"cut.qcow2": "cut off", "cut.ova": "cut off"}
 	files := map[string]string{}
 	for name := range faults {
 		files[name] = filepath.Join(dir, name)

@@ -17,8 +17,8 @@ type inspector struct{}
 var _ compute.Inspector = inspector{}
 
 // Inspect implements compute.Inspector.
-func (inspector) Inspect(_ context.Context, path string) (string, int64, error) {
-	info, err := image.Inspect(path)
+func (inspector) Inspect(ctx context.Context, path string) (string, int64, error) {
+	info, err := image.Verify(ctx, path)
 	format := string(info.Format)
 	if info.Format == image.VHD { // the hypervisor uses another name for it
 		format = "vhd"
