@@ -49,10 +49,12 @@ func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte
 		}
 		// go-libvirt fails after every picture: it decodes the end of the stream as the answer. decodeScreen finds a picture
 		// that is not complete.
-		if _, err := l.DomainScreenshot(dom, &picture, 0, 0); picture.b.Len() == 0 {
-			return err
+		for range 5 { // now and then the stream is empty
+			if _, err = l.DomainScreenshot(dom, &picture, 0, 0); picture.b.Len() > 0 {
+				return nil
+			}
 		}
-		return nil
+		return err
 	})
 	if err != nil {
 		return nil, err
