@@ -113,7 +113,10 @@ func (a *Agent) copySnapshots(ctx context.Context) error {
 		if a.cfg.Disks {
 			_, err = a.copyOf(ctx, &f.From)
 		}
-		if err == nil && f.Enabled == 0 {
+		if compute.Problem(err) != "" {
+			a.log.Error("fast restore is disabled: the snapshot cannot be read", "snapshot", f.From.Snapshot, "err", err)
+			_, err = a.cfg.Compute.SetFastRestore(ctx, f.From.Account, f.From.Snapshot, f.Zone, false)
+		} else if err == nil && f.Enabled == 0 {
 			err = a.cfg.Compute.FastRestoreEnabled(ctx, *f)
 		}
 		failed = errors.Join(failed, err)
