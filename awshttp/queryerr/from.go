@@ -72,6 +72,9 @@ func From(err error) *Error {
 	case UnauthorizedOperation:
 		a.Message = notPermitted
 	case AuthFailure:
+		if e.Kind == errs.Denied && e.Reason == AuthFailure { // the resource is another account's
+			break
+		}
 		a.Message = notValidated
 		if e.Reason == "SignatureDoesNotMatch" {
 			a.Message += ": the signature does not match; check the secret access key"

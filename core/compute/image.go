@@ -197,6 +197,10 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c ImageCh
 			return errs.New(errs.Invalid, OperationNotPermitted, "You can't publicly share this image because block public access for AMIs is enabled for this account.")
 		case public && slices.ContainsFunc(img.Disks, func(m Mapping) bool { return m.Encrypted }):
 			return unsupported("An image with encrypted snapshots cannot be made public.")
+		case len(c.Share) > 0:
+			if err := img.eachSnapshot(v, func(p *Snapshot) error { return s.checkShareable(ctx, p) }); err != nil {
+				return err
+			}
 		}
 		if c.Description != nil {
 			img.Description = *c.Description

@@ -331,7 +331,7 @@ func (s *Service) DeprecateImage(ctx context.Context, account, id string, at tim
 
 // EnableImage enables or disables an image. A disabled image cannot be launched and loses its launch permissions.
 func (s *Service) EnableImage(ctx context.Context, account, id string, on bool) error {
-	return s.changeImage(ctx, "compute.EnableImage", account, id, func(_ kv.View, b *kv.Batch, img *Image) error {
+	return s.changeImage(ctx, "compute.EnableImage", account, id, func(v kv.View, b *kv.Batch, img *Image) error {
 		if img.State != ImageAvailable && img.State != ImageDisabled {
 			return errs.New(errs.Conflict, ImageUnavailable, "The image ID '%s' is not available: it is %s.", id, img.State).On(id)
 		}
@@ -339,6 +339,11 @@ func (s *Service) EnableImage(ctx context.Context, account, id string, on bool) 
 			img.State, img.Public, img.Shared = ImageDisabled, false, nil
 		}
 		b.Put(imageRow(id), schema.Encode(img))
-		return nil
+		return img.eachSnapshot(v, func(p *Snapshot) error {
+			if on && p.Tier.InArchive(time.Now()) {
+				return errs.New(errs.Conflict, "IncorrectState", "The snapshot %s of the image is archived. Restore it first.", p.ID).On(id)
+			}
+			return nil
+		})
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // Sharing is a change of who may use a snapshot.
@@ -30,12 +31,8 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 		case public && settings.BlockSnapshots != "":
 			return errs.New(errs.Invalid, OperationNotPermitted, "You can't publicly share this snapshot because block public access for snapshots is enabled for this account.")
 		case len(to.Share) > 0 && p.Key.Encrypted():
-			key, err := s.cfg.KMS.Resolve(ctx, account, p.Key.ARN)
-			if err != nil {
-				return keyError(err)
-			}
-			if key.Managed {
-				return errs.New(errs.Invalid, OperationNotPermitted, "Encrypted snapshots with EBS default key cannot be shared")
+			if err := s.checkShareable(ctx, p); err != nil {
+				return err
 			}
 		case to.Reset:
 			p.Public, p.Shared = false, nil
@@ -154,4 +151,36 @@ func (s *Service) RestoreSnapshot(ctx context.Context, account, id string, days 
 		p.Tier.Changed = millis(c.now)
 		return nil
 	})
+}
+
+// checkShareable refuses a snapshot whose key no other account can be allowed to use.
+func (s *Service) checkShareable(ctx context.Context, p *Snapshot) error {
+	if !p.Key.Encrypted() {
+		return nil
+	}
+	key, err := s.cfg.KMS.Resolve(ctx, p.Account, p.Key.ARN)
+	if err != nil {
+		return keyError(err)
+	}
+	if key.Managed {
+		return errs.New(errs.Invalid, OperationNotPermitted, "Encrypted snapshots with EBS default key cannot be shared")
+	}
+	return nil
+}
+
+// eachSnapshot calls f with the snapshots in the mappings of an image, until it returns an error.
+func (img *Image) eachSnapshot(v kv.View, f func(*Snapshot) error) error {
+	for _, m := range img.Disks {
+		if m.Snapshot == "" {
+			continue
+		}
+		p, _, err := getSnapshot(v, m.Snapshot)
+		if err == nil {
+			err = f(p)
+		}
+		if err := ignoreAbsent(err); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -192,6 +192,15 @@ func (s *Service) ModifyVolume(ctx context.Context, account, id string, r DiskRe
 		if err := to.check(); err != nil {
 			return err
 		}
+		if t, _ := typeOfVolume(r.Type); t.noRoot && d.Instance != "" {
+			i, _, err := getInstance(c.v, account, d.Instance)
+			if err != nil {
+				return err
+			}
+			if disk := i.disk(id); disk != nil && disk.Device == i.RootName {
+				return invalidValue("A root volume cannot be of the type %s.", r.Type)
+			}
+		}
 		d.Change = Modification{Number: d.Change.Number + 1, Started: millis(c.now), SizeGiB: d.SizeGiB, Type: d.Type, IOPS: d.IOPS, Throughput: d.Throughput}
 		d.SizeGiB, d.Type = *to.SizeGiB, to.Type
 		d.perform(&to)

@@ -126,6 +126,7 @@ var diskRefusals = map[string]refusals{
 		{"VolumeId={data}&Size=1", "InvalidParameterValue", "cannot be smaller"},
 		{"VolumeId={data}&MultiAttachEnabled=true", "UnsupportedOperation", ""},
 		{"VolumeId={data}&Iops=3000", "InvalidParameterCombination", ""},
+		{"VolumeId={volume}&VolumeType=sc1&Size=125", "InvalidParameterValue", "root volume"},
 		{"VolumeId={data}&VolumeType=st1", "InvalidParameterValue", ""},
 	}},
 	"DescribeVolumesModifications": {good: "?VolumeId.1={far}", absent: map[string]string{"*": "InvalidVolumeModification.NotFound"}, rows: badPages("0", "-1")},
@@ -244,11 +245,23 @@ func TestDiskAttributes(t *testing.T) {
 	const restore, publish = "CreateVolume&" + inZone + "&SnapshotId=", "ModifyImageAttribute&ImageId={registered}&LaunchPermission.Add.1.Group=all"
 	const fast = "EnableFastSnapshotRestores&AvailabilityZone.1=us-east-1a&SourceSnapshotId.1="
 	me, eve, tomorrow := f.owner, f.eve, time.Now().UTC().AddDate(0, 0, 1).Format("2006-01-02T15:04")+":00.000Z"
+	f.snapshot(me, "old", "free")
+	for _, name := range []string{"sealed", "old"} {
+		f.names[name+"image"] = f.made(me, "RegisterImage&RootDeviceName=/dev/sda1&BlockDeviceMapping.1.DeviceName=/dev/sda1&Name="+name+
+			"&BlockDeviceMapping.1.Ebs.SnapshotId={"+name+"}", "imageId")
+	}
 	f.steps([]diskStep{
+		{me, "ModifyImageAttribute&ImageId={sealedimage}&LaunchPermission.Add.1.UserId={her}", "OperationNotPermitted"},
+		{me, "DeregisterImage&ImageId={sealedimage}", ""},
+		{me, "DisableImage&ImageId={oldimage}", ""},
+		{me, "ModifySnapshotTier&SnapshotId={old}&StorageTier=archive", ""},
+		{me, "EnableImage&ImageId={oldimage}", "IncorrectState"},
 		{me, "ModifySnapshotAttribute&SnapshotId={snapshot}&OperationType=add&UserId.1={her}", ""},
+	})
+	f.refuses(t, eve, "DeleteSnapshot", f.fill(t, "SnapshotId={snapshot}"), 0, bad{code: "AuthFailure", says: "Not authorized for snapshot"})
+	f.steps([]diskStep{
 		{me, "DescribeSnapshotAttribute&SnapshotId={snapshot}&Attribute=createVolumePermission", "userId={her}"},
 		{eve, restore + "{snapshot}", "size=2"},
-		{eve, "DeleteSnapshot&SnapshotId={snapshot}", "AuthFailure"},
 		{me, "ResetSnapshotAttribute&SnapshotId={snapshot}&Attribute=createVolumePermission", ""},
 		{eve, restore + "{snapshot}", "InvalidSnapshot.NotFound"},
 		{me, "ModifySnapshotAttribute&SnapshotId={snapshot}" + toAll, ""},
