@@ -66,7 +66,7 @@ func (s *Server) computeActions() []action {
 		handle("DescribeImageAttribute", s.describeImageAttribute).partly("no lastLaunchedTime"),
 		handle("ModifyImageAttribute", s.modifyImageAttribute),
 		handle("ResetImageAttribute", s.resetImageAttribute),
-		handle("ImportImage", s.importImage).partly("Linux, from S3, unencrypted"),
+		handle("ImportImage", s.importImage).partly("Linux, from S3, encrypted only by default"),
 		handle("DescribeImportImageTasks", s.describeImportImageTasks),
 		handle("CancelImportTask", s.cancelImportTask),
 	}

@@ -19,7 +19,7 @@ func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImage
 	case len(in.DiskContainers) == 0:
 		return nil, queryerr.New(queryerr.InvalidParameterValue, "At least one disk container must be specified.")
 	case model.Val(in.Encrypted) || in.KmsKeyId != nil:
-		return nil, queryerr.Unsupported("An imported image is not encrypted. Copy it to encrypt it.")
+		return nil, queryerr.Unsupported("ImportImage takes no key. Enable EBS encryption by default, or copy the image to encrypt it.")
 	case in.Platform != nil && !strings.EqualFold(*in.Platform, "Linux"):
 		return nil, queryerr.Unsupported("The platform %s is not built.", queryerr.Clip(*in.Platform))
 	case in.LicenseType != nil && *in.LicenseType != "BYOL", len(in.LicenseSpecifications) > 0:

@@ -146,12 +146,14 @@ func (s *Service) fetchImport(ctx context.Context, t *Import) (img *Image, forma
 		}
 	}
 	read.tell(ImportFetched)
+	settings, err := s.Settings(ctx, t.Account)
 	switch {
+	case err != nil:
 	case len(u.boot) > 0:
 		err = badArchive("its kernel or its initrd is missing")
 	case img == nil:
 		format, err = s.convertSnapshot(ctx, t, t.Snapshot, u.disks[0])
-	case len(u.disks) > 1 || len(t.Stored) > 0:
+	case len(u.disks) > 1 || len(t.Stored) > 0 || len(t.Made) > 0 || settings.Encrypt && !t.Register: // only snapshots are encrypted
 		format, err = s.convertSet(ctx, who, t, img, u.disks)
 	default:
 		format, err = s.convertDisk(ctx, img, u.disks[0], func(path string) error {

@@ -60,4 +60,11 @@ func TestImportSnapshot(t *testing.T) {
 	if all := must(c.DescribeSnapshots(ctx, nil))(t).Snapshots; len(all) != 2 || len(left) != 0 {
 		t.Errorf("there are %d snapshots and the files %v", len(all), left)
 	}
+
+	must(c.EnableEbsEncryptionByDefault(ctx, nil))(t)
+	must(c.ImportImage(ctx, &ec2.ImportImageInput{DiskContainers: []types.ImageDiskContainer{{Url: new("s3://disks/disk.ova")}}}))(t)
+	becomes(t, "the import", "completed", func() string { return *must(c.DescribeImportImageTasks(ctx, nil))(t).ImportImageTasks[0].Status })
+	if root := must(c.DescribeImages(ctx, nil))(t).Images[0].BlockDeviceMappings[0].Ebs; !*root.Encrypted {
+		t.Error("an imported image is not encrypted by default")
+	}
 }
