@@ -175,8 +175,11 @@ func (n *Node) Roster() *Roster { return n.roster.Load() }
 func (n *Node) Refresh() {
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
+	if v, err := n.store.Store.Get(n.life, kv.Control, []byte(rosterRow)); err != nil || v.Revision <= n.revision {
+		return // without decoding it
+	}
 	r, v, err := readRoster(n.life, n.store.Store)
-	if err != nil || v.Revision <= n.revision || n.store.Alone() {
+	if err != nil || n.store.Alone() {
 		return
 	}
 	// After a crash the log is replayed only once there is a leader, and electing one takes these addresses.
