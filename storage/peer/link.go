@@ -8,10 +8,16 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
-// maxIdle is the number of unused connections that are kept per member.
-const maxIdle = 128
+const (
+	// maxIdle is the number of unused connections that are kept per member.
+	maxIdle = 128
+	// maxDials is the number of connections to a member that are made at a time. When a member is back, all groups call it at
+	// once. A handshake for each would make calls time out on a busy machine, which closes their connections again.
+	maxDials = 4
+)
 
 // link has the connections to one member.
 type link struct {
@@ -20,7 +26,9 @@ type link struct {
 	life        context.Context
 	cancel      context.CancelFunc
 	down        atomic.Bool
-	answered    atomic.Bool // a call since the last ping, which spares the next one
+	answered    atomic.Bool   // a call since the last ping, which spares the next one
+	dials       chan struct{} // has a value for each dial
+	freed       chan *Conn    // passes a connection to a caller that waits
 
 	mu   sync.Mutex
 	all  map[*Conn]bool
@@ -28,7 +36,7 @@ type link struct {
 }
 
 func (n *Node) newLink(id, address string) *link {
-	l := &link{n: n, id: id, address: address, all: make(map[*Conn]bool)}
+	l := &link{n: n, id: id, address: address, all: make(map[*Conn]bool), dials: make(chan struct{}, maxDials), freed: make(chan *Conn)}
 	l.life, l.cancel = context.WithCancel(n.life)
 	n.tasks.Go(l.watch)
 	return l
@@ -100,13 +108,25 @@ func (l *link) acquire(ctx context.Context) (*Conn, error) {
 	}
 	l.mu.Unlock()
 
+	deadline := time.Now().Add(l.n.cfg.Timeout)
+	select {
+	case l.dials <- struct{}{}:
+	case c := <-l.freed:
+		return c, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+
 	// A connection whose caller has left is kept for the next one. Otherwise callers that wait for less time than a handshake
 	// takes would never get one.
 	made, failed := make(chan *Conn), make(chan error, 1)
 	l.n.mu.RLock() // Close must not be waiting for the tasks yet
 	if l.life.Err() == nil {
 		l.n.tasks.Go(func() {
-			c, err := l.dial()
+			c, err := l.dial(deadline)
+			<-l.dials
 			if err != nil {
 				failed <- err
 				return
@@ -118,11 +138,14 @@ func (l *link) acquire(ctx context.Context) (*Conn, error) {
 			}
 		})
 	} else {
+		<-l.dials
 		failed <- net.ErrClosed
 	}
 	l.n.mu.RUnlock()
 	select {
 	case c := <-made:
+		return c, nil
+	case c := <-l.freed:
 		return c, nil
 	case err := <-failed:
 		return nil, err
@@ -131,8 +154,8 @@ func (l *link) acquire(ctx context.Context) (*Conn, error) {
 	}
 }
 
-func (l *link) dial() (*Conn, error) {
-	ctx, cancel := context.WithTimeout(l.life, l.n.cfg.Timeout)
+func (l *link) dial(deadline time.Time) (*Conn, error) {
+	ctx, cancel := context.WithDeadline(l.life, deadline)
 	defer cancel()
 	raw, err := l.n.cfg.Dial(ctx, l.address)
 	if err != nil {
@@ -155,7 +178,11 @@ func (l *link) release(c *Conn, reuse bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if reuse && l.all[c] && len(l.idle) < maxIdle {
-		l.idle = append(l.idle, c)
+		select {
+		case l.freed <- c:
+		default:
+			l.idle = append(l.idle, c)
+		}
 		return
 	}
 	delete(l.all, c)

@@ -8,6 +8,8 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -81,6 +83,39 @@ func TestStrangersCanOnlyAskToJoin(t *testing.T) {
 		}
 		_ = c.Close()
 	}
+}
+
+func TestCallersAtOneMomentShareConnections(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		network := peertest.Network{Delay: func() time.Duration { return time.Millisecond }}
+		a, aerr := network.Node("a", time.Hour)
+		b, berr := network.Node("b", time.Hour)
+		if err := errors.Join(aerr, berr); err != nil {
+			t.Fatal(err)
+		}
+		defer a.Close()
+		defer b.Close()
+		var seen sync.Map
+		var connections atomic.Int32
+		b.Handle(peer.Store, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
+			if _, old := seen.LoadOrStore(c, true); !old {
+				connections.Add(1)
+			}
+			return nil, nil
+		})
+		a.SetMembers(map[string]string{"b": "b"}, nil)
+		var all sync.WaitGroup
+		for range 100 {
+			all.Go(func() {
+				if _, err := a.Call(t.Context(), "b", peer.Store, nil); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		if all.Wait(); connections.Load() > 50 {
+			t.Errorf("100 short calls have taken %d connections", connections.Load())
+		}
+	})
 }
 
 func TestCallersWithLessTimeThanAHandshakeGetThrough(t *testing.T) {
