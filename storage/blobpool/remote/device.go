@@ -3,6 +3,7 @@ package remote
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -18,6 +19,8 @@ import (
 
 const (
 	usageEvery = 2 * time.Second
+	// fetchLen is the size up to which Open fetches a blob, which saves a second call.
+	fetchLen = 64 << 10
 	// diskTimeout is how long a member that answers pings may take for one frame, because its disk hangs.
 	diskTimeout = 30 * time.Second
 )
@@ -185,7 +188,16 @@ func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
 
 // Open implements blobpool.Device. The reader holds nothing on the other member, so a read may find the replica moved.
 func (d *Device) Open(ctx context.Context, ref blobref.Ref) (blobpool.DeviceReader, error) {
-	r := reader{d, ref}
+	r := reader{d: d, ref: ref}
+	if ref.Size <= fetchLen {
+		body := bytes.NewBuffer(make([]byte, 0, ref.Size))
+		_, err := r.WriteRange(ctx, body, 0, ref.Size)
+		if _, damaged := errors.AsType[*blob.CorruptError](err); err == nil {
+			return reader{d, ref, body.Bytes()}, nil
+		} else if !damaged { // a part of a damaged one may be readable
+			return nil, err
+		}
+	}
 	if _, err := r.WriteRange(ctx, io.Discard, 0, 0); err != nil {
 		return nil, err
 	}
@@ -193,13 +205,18 @@ func (d *Device) Open(ctx context.Context, ref blobref.Ref) (blobpool.DeviceRead
 }
 
 type reader struct {
-	d   *Device
-	ref blobref.Ref
+	d    *Device
+	ref  blobref.Ref
+	body []byte // nil unless Open has fetched it
 }
 
 func (r reader) Close() error { return nil }
 
 func (r reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (done int64, err error) {
+	if off >= 0 && n > 0 && n <= int64(len(r.body))-off && ctx.Err() == nil {
+		k, err := w.Write(r.body[off : off+n])
+		return int64(k), err
+	}
 	err = r.d.stream(ctx, r.d.request(opRead, r.ref).Uint(uint64(off), uint64(n)), func(p []byte) error {
 		k, err := w.Write(p)
 		done += int64(k)
