@@ -317,6 +317,10 @@ func (r *Repairer) push(ctx context.Context, ref blobref.Ref, from []blobref.Dev
 	return errors.Join(errs...)
 }
 
+// leastCopyCost is what a copy between machines counts for Config.ReplicateRate at least. Its calls and syncs take the time of
+// so many bytes, so small blobs would otherwise take all of the processors from requests.
+const leastCopyCost = 64 << 10
+
 // copyBlob copies a blob and its back reference. It verifies all data, so damaged data is never copied.
 func (r *Repairer) copyBlob(ctx context.Context, ref blobref.Ref, src, dst blobpool.Device) error {
 	in, err := src.Stat(ctx, ref)
@@ -333,7 +337,11 @@ func (r *Repairer) copyBlob(ctx context.Context, ref blobref.Ref, src, dst blobp
 		return err
 	}
 	defer w.Abort()
-	if err := r.replicateLimit.wait(ctx, int(ref.Size)); err != nil {
+	cost := int(ref.Size)
+	if r.pool.Shared() {
+		cost = max(cost, leastCopyCost)
+	}
+	if err := r.replicateLimit.wait(ctx, cost); err != nil {
 		return err
 	}
 	if _, err := rd.WriteRange(ctx, w, 0, ref.Size); err != nil {
