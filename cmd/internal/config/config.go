@@ -22,6 +22,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/compat"
 )
 
+// maxInlineLimit is the size of bodies that the caches and logs of the store are made for.
+const maxInlineLimit = 16 << 10
+
 // Config holds the settings of one server.
 type Config struct {
 	Data        []string // data folders; each has a device, and the first also has the store
@@ -90,6 +93,7 @@ type Config struct {
 	AccessLog string // all, errors or off
 	Pprof     bool   // serve profiles on the admin listener
 
+	InlineLimit     int64         // larger bodies are written to the devices
 	MemoryLimit     int64         // soft limit of the Go heap in bytes; 0 means none
 	CacheSize       int64         // for the store's block cache and memtables
 	ShutdownTimeout time.Duration // how long running requests may take when the server stops
@@ -128,6 +132,7 @@ func Default() Config {
 		LogFormat:         "text",
 		LogLevel:          "info",
 		AccessLog:         "errors",
+		InlineLimit:       maxInlineLimit,
 		MemoryLimit:       168 << 20,
 		CacheSize:         96 << 20,
 		ShutdownTimeout:   20 * time.Second,
@@ -223,6 +228,9 @@ func (c *Config) Validate() error {
 	}
 	if err := c.validateTLS(); err != nil {
 		return err
+	}
+	if c.InlineLimit < 0 || c.InlineLimit > maxInlineLimit {
+		return fmt.Errorf("inline-limit: %d bytes is not between 0 and 16KiB", c.InlineLimit)
 	}
 	if c.MemoryLimit < 0 || c.MemoryLimit > 0 && c.MemoryLimit < 64<<20 {
 		return fmt.Errorf("memory-limit: %d bytes is below 64MiB; 0 sets no limit", c.MemoryLimit)

@@ -123,6 +123,8 @@ func Settings() []Setting {
 		{Name: "memory-limit", Usage: "soft limit of the heap, as `size` (168MiB); 0 for none",
 			field: func(c *Config) any { return (*size)(&c.MemoryLimit) }},
 		{Name: "cache-size", Usage: "block cache of the store, as `size`", field: func(c *Config) any { return (*size)(&c.CacheSize) }},
+		{Name: "inline-limit", Usage: "`size` up to which bodies lie in the store, and so on every member; 0 puts all on the devices",
+			field: func(c *Config) any { return (*size)(&c.InlineLimit) }},
 		{Name: "shutdown-timeout", Usage: "`time` that requests in flight get when the server stops",
 			field: func(c *Config) any { return &c.ShutdownTimeout }},
 		{Name: "delete-grace", Usage: "`time` that the blobs of deleted objects stay for readers under way",
