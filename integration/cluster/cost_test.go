@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"os"
+	"os/signal"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -18,7 +22,7 @@ import (
 
 var (
 	objects = flag.Int("join.objects", 10_000, "objects in BenchmarkJoin")
-	bodies  = flag.Int("join.bodies", 10_000, "how many of them have 17 KiB, and so are in the ring; the others have 64 bytes")
+	bodies  = flag.Int("join.bodies", 100, "percentage of them that are in the ring, with 1,000 bytes; the others have 64 and are in the store")
 )
 
 // load sends n requests by some clients, which are spread over the members.
@@ -59,86 +63,170 @@ func usage(b *testing.B, members []*member) (sum harness.Usage) {
 	return sum
 }
 
-// BenchmarkCost compares the CPU time of three members together with that of a server that is alone. Three unrelated
-// servers get the same reads, which shows how much of the difference comes from three processes sharing the cores.
+// BenchmarkCost compares the CPU time of three members together with that of a server that is alone. Clients are spread over
+// the members. A process with fewer clients wakes more often for each request, so reads are measured in two more ways: with
+// all clients on one member after the other, and spread over three unrelated servers.
 func BenchmarkCost(b *testing.B) {
 	x, y, z := three(b)
 	sides := [][]*member{{alone(b)}, {x, y, z}, {alone(b), alone(b), alone(b)}}
 	small := onKeys("PUT", 10_000, harness.Bytes(1, 4<<10))
-	for _, m := range sides[2] {
+	b.Run("idle", func(b *testing.B) {
+		time.Sleep(3 * time.Second)
+		before := usage(b, sides[1])
+		time.Sleep(10 * time.Second)
+		idle := usage(b, sides[1])
+		b.Logf("idle member: %.1f %% of a core, %d MiB", (idle.CPU-before.CPU).Seconds()*10/3, idle.RSS/3>>20)
+	})
+	for _, m := range append([]*member{sides[0][0], x}, sides[2]...) {
 		m.fill(0, 0)
-		load(b, []*member{m}, 33, 10_000, small)
+		load(b, []*member{m}, 33, 1000, small)
 	}
-	time.Sleep(time.Second)
-	before := usage(b, sides[1])
-	time.Sleep(10 * time.Second)
-	idle := usage(b, sides[1])
-	b.Logf("idle member: %.1f %% of a core, %d MiB", (idle.CPU-before.CPU).Seconds()*10/3, idle.RSS/3>>20)
 	for _, row := range []struct {
 		name       string
 		clients, n int
 		request    func(int) wire.Request
 	}{
-		{"PUT 4 KiB", 33, 10_000, small},
-		{"GET 4 KiB", 33, 150_000, onKeys("GET", 1000, nil)},
-		{"HEAD", 33, 150_000, onKeys("HEAD", 1000, nil)},
-		{"LIST", 3, 5000, func(int) wire.Request { return wire.Request{Method: "GET", Path: "/data", Query: "list-type=2"} }},
-		{"PUT 64 MiB", 2, 10, onKeys("PUT", 10, harness.Bytes(1, 64<<20))},
+		{"PUT 4 KiB", 33, 24_000, small},
+		{"GET 4 KiB", 33, 72_000, onKeys("GET", 1000, nil)},
+		{"HEAD", 33, 72_000, onKeys("HEAD", 1000, nil)},
+		{"LIST", 3, 3600, func(int) wire.Request { return wire.Request{Method: "GET", Path: "/data", Query: "list-type=2"} }},
+		{"PUT 64 MiB", 2, 24, onKeys("PUT", 2, harness.Bytes(1, 64<<20))},
 	} {
-		const rounds = 5 // the sides take turns, so that both meet the same noise
-		var each [3]time.Duration
-		writes := row.request(0).Method == "PUT"
-		var ratios []float64
-		for round, n := 0, row.n/rounds; round < rounds; round++ {
-			var took [3]time.Duration
-			for i, members := range sides {
-				if writes && i == 2 {
-					continue
+		b.Run(row.name, func(b *testing.B) {
+			const rounds = 12 // the sides take turns, so that all meet the same noise
+			n, writes := row.n/rounds, row.request(0).Method == "PUT"
+			took := map[string][]time.Duration{}
+			for round := range rounds {
+				measure := func(name string, asked, counted []*member) {
+					before := usage(b, counted)
+					load(b, asked, row.clients, n, func(i int) wire.Request { return row.request(round*n + i) })
+					if writes {
+						time.Sleep(100 * time.Millisecond) // for the third copy
+					}
+					took[name] = append(took[name], (usage(b, counted).CPU-before.CPU)/time.Duration(n))
 				}
-				members[0].fill(0, 0)
-				before := usage(b, members)
-				load(b, members, row.clients, n, func(i int) wire.Request { return row.request(round*n + i) })
-				if writes {
-					time.Sleep(300 * time.Millisecond) // for the third copy
+				measure("alone", sides[0], sides[0])
+				measure("three members", sides[1], sides[1])
+				if !writes {
+					measure("three members, asked in turn", sides[1][round%3:][:1], sides[1])
+					measure("three unrelated servers", sides[2], sides[2])
 				}
-				took[i] = usage(b, members).CPU - before.CPU
-				each[i] += took[i] / time.Duration(row.n)
 			}
-			ratios = append(ratios, float64(took[1])/float64(took[0]))
-		}
-		b.Logf("%s: alone %v, three members %v: %.2f times; rounds %.2f", row.name, each[0], each[1], float64(each[1])/float64(each[0]), ratios)
-		if !writes {
-			b.Logf("%s: three unrelated servers %v: %.2f times", row.name, each[2], float64(each[2])/float64(each[0]))
-		}
+			for _, name := range slices.Sorted(maps.Keys(took)) {
+				b.Logf("%s, %s: %v (%v to %v), %.2f times", row.name, name, mean(took[name]), slices.Min(took[name]), slices.Max(took[name]),
+					float64(mean(took[name]))/float64(mean(took["alone"])))
+			}
+		})
 	}
 }
 
-// BenchmarkJoin reads objects before and while a fourth member joins and gets its share. No read may fail.
+func mean(all []time.Duration) (m time.Duration) {
+	for _, d := range all {
+		m += d
+	}
+	return m / time.Duration(len(all))
+}
+
+// contentOf returns the part of all that object i of BenchmarkJoin has.
+func contentOf(i int, all []byte) []byte {
+	if i%100 < *bodies {
+		return all
+	}
+	return all[:64]
+}
+
+// foreground returns the times of requests until during returns. One client that pauses, and so leaves the cores idle, takes
+// turns with twelve that do not. Every tenth request replaces an object.
+func foreground(b *testing.B, members []*member, content []byte, during func()) map[string][]time.Duration {
+	var done atomic.Bool
+	var mu sync.Mutex
+	var all sync.WaitGroup
+	took := map[string][]time.Duration{}
+	defer all.Wait()
+	defer done.Store(true)
+	for c := range 12 {
+		all.Go(func() {
+			var clients []*wire.Client
+			for _, m := range members {
+				clients = append(clients, &wire.Client{Target: m.target()})
+				defer clients[len(clients)-1].Close()
+			}
+			for n := 0; !done.Load(); n++ {
+				kind := " of 12 clients"
+				if calm := 1600*time.Millisecond - time.Duration(time.Now().UnixNano())%(2*time.Second); calm > 0 && c > 0 {
+					time.Sleep(calm)
+				} else if calm > 0 {
+					kind = " of 1 client"
+					time.Sleep(2 * time.Millisecond)
+				}
+				i := rand.N(*objects)
+				r, content := wire.Request{Method: "GET", Path: fmt.Sprint("/data/", i)}, contentOf(i, content)
+				if n%10 == 0 {
+					r.Method, r.Body = "PUT", content
+				}
+				begun := time.Now()
+				reply, err := clients[n%len(clients)].Do(&r)
+				d := time.Since(begun)
+				if err != nil || reply.Status != 200 || r.Method == "GET" && !bytes.Equal(reply.Body, content) {
+					b.Errorf("%s %s: %v, %v", r.Method, r.Path, reply, err)
+					return
+				}
+				mu.Lock()
+				took[r.Method+kind] = append(took[r.Method+kind], d)
+				mu.Unlock()
+			}
+		})
+	}
+	during()
+	return took
+}
+
+// BenchmarkJoin uses objects before and while a fourth member joins and gets its share. No request may fail.
 func BenchmarkJoin(b *testing.B) {
+	b.Setenv("AUREOLE_INLINE_LIMIT", "512")
 	x, y, z := three(b)
 	old := []*member{x, y, z}
 	x.fill(0, 0)
-	content := harness.Bytes(1, 17<<10)
-	load(b, old, 99, *objects, func(i int) wire.Request {
-		if i < *bodies {
-			return onKeys("PUT", *objects, content)(i)
-		}
-		return onKeys("PUT", *objects, content[:64])(i)
-	})
-	b.Logf("before the join: %+v", x.settle().Members)
-	p99 := func(during func()) time.Duration {
-		var done atomic.Bool
-		go func() { defer done.Store(true); during() }()
-		var took []time.Duration
-		for ; !done.Load(); time.Sleep(2 * time.Millisecond) {
-			begun, keys := time.Now(), []int{*objects, min(*objects, *bodies)}[len(took)%2]
-			load(b, old[rand.N(3):], 1, 1, func(int) wire.Request { return onKeys("GET", keys, nil)(rand.Int()) })
-			took = append(took, time.Since(begun))
-		}
-		slices.Sort(took)
-		return took[len(took)*99/100]
-	}
-	quiet, moving := p99(func() { time.Sleep(20 * time.Second) }), p99(func() { x.add().settle() })
+	content := harness.Bytes(1, 1000)
+	load(b, old, 120, *objects, func(i int) wire.Request { return onKeys("PUT", *objects, contentOf(i, content))(i) })
+	b.Logf("filled after %v", b.Elapsed())
 	time.Sleep(3 * time.Second) // until the figures of all devices are new
-	b.Logf("%d objects: p99 of GET %v before, %v during the join; then %+v", *objects, quiet, moving, x.settle().Members)
+	b.Logf("before the join: %+v", x.settle().Members)
+	copied := func() (sum float64) {
+		for _, m := range old {
+			n, _, err := m.SumMetric("aureole_repair_replicated_blobs_total")
+			must(b, err)
+			sum += n
+		}
+		return sum
+	}
+	quiet := foreground(b, old, content, func() { time.Sleep(time.Duration(4+*objects/40_000) * time.Second) })
+	ctx, stop := signal.NotifyContext(b.Context(), os.Interrupt)
+	defer stop()
+	before, begun := copied(), time.Now()
+	moving := foreground(b, old, content, func() {
+		for x.add(); !b.Failed(); time.Sleep(3 * time.Second) {
+			if ctx.Err() != nil {
+				b.Error("interrupted; the figures are of a part of the join")
+			}
+			c, err := x.ClusterWhen(0, func(harness.Cluster) bool { return true })
+			if must(b, err); c.Settled() {
+				return
+			}
+		}
+	})
+	b.Logf("%.0f copies were made in %v", copied()-before, time.Since(begun))
+	for _, kind := range slices.Sorted(maps.Keys(moving)) {
+		b.Logf("%s: p99 %v before, %v during the join (%d requests): %.2f times",
+			kind, p99(quiet[kind]), p99(moving[kind]), len(moving[kind]), float64(p99(moving[kind]))/float64(p99(quiet[kind])))
+	}
+	time.Sleep(3 * time.Second)
+	b.Logf("after the join: %+v", x.settle().Members)
+	stop()
+	load(b, old, 99, *objects, onKeys("GET", *objects, nil))
+}
+
+func p99(took []time.Duration) time.Duration {
+	slices.Sort(took)
+	return took[len(took)*99/100]
 }
