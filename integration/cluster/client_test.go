@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/xml"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -50,8 +52,9 @@ func register() porcupine.Model {
 
 // history is what all clients have seen.
 type history struct {
-	t                        *testing.T
-	clock, answered, unknown atomic.Int64
+	t                                 *testing.T
+	clock, answered, written, unknown atomic.Int64
+	operations                        int // that were judged
 
 	mu        sync.Mutex
 	byKey     map[string][]porcupine.Operation
@@ -101,9 +104,12 @@ func (c *client) run(ctx context.Context, round int) {
 	for ; ctx.Err() == nil; time.Sleep(*pause) {
 		bucket := fmt.Sprint("/bucket", rand.N(buckets))
 		path := fmt.Sprint(bucket, "/", round, "-", rand.N(keysPerRound))
+		for i := 0; i < *reads && ctx.Err() == nil; i++ {
+			c.read([]string{"HEAD", "GET"}[i%2], fmt.Sprint(bucket, "/", round, "-", rand.N(keysPerRound)))
+		}
 		switch n := rand.N(12); {
 		case n < 4:
-			c.get(path)
+			c.read("GET", path)
 		case n < 6:
 			c.list(bucket, round)
 		case n < 7:
@@ -120,6 +126,9 @@ func (c *client) send(r wire.Request) (reply *wire.Reply, undone bool) {
 	code := ""
 	if err == nil && (reply.Status >= 300 || r.Method == "POST") {
 		code = reply.Code()
+		if r.Method == "HEAD" {
+			code = cmp.Or(map[int]string{404: "NoSuchKey", 503: "ServiceUnavailable"}[reply.Status], "other")
+		}
 	}
 	switch {
 	case err != nil, code == "ServiceUnavailable":
@@ -150,12 +159,16 @@ func (h *history) etagOf(path string, r *wire.Reply) string {
 	return etag
 }
 
-func (c *client) get(path string) {
+func (c *client) read(method, path string) {
 	call := c.clock.Add(1)
-	if r, _ := c.send(wire.Request{Method: "GET", Path: path}); r != nil {
-		c.seen[path] = c.etagOf(path, r)
-		c.add(path, call, access{value: c.seen[path]})
+	r, _ := c.send(wire.Request{Method: method, Path: path})
+	if r == nil {
+		return
 	}
+	if c.seen[path] = r.Header.Get("ETag"); method == "GET" {
+		c.seen[path] = c.etagOf(path, r)
+	}
+	c.add(path, call, access{value: c.seen[path]})
 }
 
 // list counts as a read of each key, listed or not.
@@ -180,10 +193,13 @@ func (c *client) list(bucket string, round int) {
 }
 
 func (c *client) put(path string, conditional, multipart bool) {
-	r := wire.Request{Method: "PUT", Path: path, Body: body(int(c.clock.Add(1))), SHA256: wire.UnsignedPayload}
-	if rand.N(4) > 0 {
-		r.Body = r.Body[:min(len(r.Body), 1000)]
+	size := 40 + rand.N(1000) // in the store
+	if n := rand.N(100); n == 0 {
+		size += 300_000 // streamed to the devices
+	} else if n < 15 {
+		size += 17_000
 	}
+	r := wire.Request{Method: "PUT", Path: path, Body: harness.Bytes(uint64(c.clock.Add(1)), size), SHA256: wire.UnsignedPayload}
 	whole, onePart := etags(r.Body)
 	a := access{value: whole, conditional: conditional, old: c.seen[path]}
 	if multipart {
@@ -219,6 +235,7 @@ func (c *client) write(r wire.Request, a access) {
 	if a.unknown || a.refused {
 		return
 	}
+	c.written.Add(1)
 	c.seen[r.Path] = a.value
 	if id := reply.Header.Get("X-Amz-Version-Id"); id != "" && a.value != "" && strings.HasPrefix(r.Path, "/bucket0/") {
 		c.mu.Lock()
@@ -236,6 +253,7 @@ func (h *history) judge(m *member) {
 	}
 	for path := range h.byKey {
 		h.add(path, h.clock.Add(1), access{value: h.etagOf(path, do(h.t, m.target(), wire.Request{Method: "GET", Path: path}))})
+		h.operations += len(h.byKey[path])
 		if res := porcupine.CheckOperationsTimeout(register(), h.byKey[path], patience); res != porcupine.Ok {
 			h.t.Fatalf("the history of %s is %v: %+v", path, res, h.byKey[path])
 		}

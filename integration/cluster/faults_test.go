@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"flag"
+	"fmt"
 	"math/rand/v2"
 	"os"
+	"reflect"
 	"slices"
 	"sync"
 	"syscall"
@@ -16,11 +18,14 @@ import (
 )
 
 var (
-	rounds   = flag.Int("faults.rounds", 9, "faults of TestFaults; no kind comes again before all others have")
-	seed     = flag.Uint64("faults.seed", 1, "seed for the order, the victims and the lengths of faults; 0 takes the time")
-	pause    = flag.Duration("faults.pause", 20*time.Millisecond, "pause of a client between two requests")
-	previous = flag.String("upgrade.from", "", "binary of the version with which TestUpgrade begins; this one if empty")
-	kills    = flag.Int("faults.kills", 1, "members that TestFailover kills")
+	rounds    = flag.Int("faults.rounds", 9, "rounds of a history; no kind of fault comes again before all others have")
+	histories = flag.Int("faults.histories", 1, "histories of TestFaults, each with a new cluster and the next seed; see -test.parallel")
+	overlap   = flag.Bool("faults.overlap", false, "let the network or the clocks fail before, during and after each other fault")
+	reads     = flag.Int("faults.reads", 0, "further reads of a client before each request")
+	seed      = flag.Uint64("faults.seed", 1, "seed for the order, the victims and the lengths of faults; 0 takes the time")
+	pause     = flag.Duration("faults.pause", 20*time.Millisecond, "pause of a client between two requests")
+	previous  = flag.String("upgrade.from", "", "binary of the version with which TestUpgrade begins; this one if empty")
+	kills     = flag.Int("faults.kills", 1, "members that TestFailover kills")
 )
 
 // A fault strikes all[0], or all. It calls last while it lasts.
@@ -50,24 +55,10 @@ func faults() []fault {
 			last()
 			must(t, all[0].Signal(syscall.SIGCONT))
 		}},
-		{"alone", func(_ *testing.T, all []*member, last func()) {
-			all[0].deafen(all[1:]...)
-			all[1].deafen(all[0])
-			all[2].deafen(all[0])
-			last()
-		}},
-		{"one way of one link", func(_ *testing.T, all []*member, last func()) { all[0].deafen(all[1]); last() }},
-		{"flapping", func(_ *testing.T, all []*member, _ func()) {
-			for _, m := range all {
-				m.deafen(all...)
-				time.Sleep(700 * time.Millisecond)
-				m.deafen()
-			}
-		}},
 		{"full disk", func(t *testing.T, all []*member, last func()) {
-			sh(t, `until mount -o remount,size=$(($(df --output=used "$1" | tail -1) + 500))k "$1"; do :; done`, all[0].disk)
+			free := all[0].fillDisk()
 			last()
-			sh(t, `mount -o remount,size=16g "$1"`, all[0].disk)
+			free()
 			all[0].Kill() // a device whose index could not be written needs a restart
 			must(t, all[0].Launch())
 		}},
@@ -81,19 +72,102 @@ func faults() []fault {
 	}
 }
 
+func networkFaults() []fault {
+	return []fault{
+		{"alone", func(_ *testing.T, all []*member, last func()) { split(all[:1], all[1:]); last() }},
+		{"one way of one link", func(_ *testing.T, all []*member, last func()) { all[0].deafen(all[1]); last() }},
+		{"flapping", func(_ *testing.T, all []*member, _ func()) {
+			for _, m := range all {
+				m.deafen(all...)
+				time.Sleep(700 * time.Millisecond)
+				m.deafen()
+			}
+		}},
+	}
+}
+
+func split(these, those []*member) {
+	for _, m := range these {
+		m.deafen(those...)
+	}
+	for _, m := range those {
+		m.deafen(these...)
+	}
+}
+
+func heal(all []*member) { split(all, nil) }
+
+// nemesis chooses faults and their victims, and counts them.
+type nemesis struct {
+	*rand.Rand
+	t      *testing.T
+	kinds  []fault // of the rounds
+	beside []fault // that overlap with those
+	struck map[string]int
+}
+
+func newNemesis(t *testing.T, seed uint64) *nemesis {
+	n := &nemesis{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kinds: faults(), beside: networkFaults(), struck: map[string]int{}}
+	if *more {
+		n.kinds, n.beside = append(n.kinds, moreFaults()...), append(n.beside, moreOverlapping()...)
+	}
+	if *power {
+		n.kinds = append(n.kinds, powerFaults()...)
+	}
+	if !*overlap {
+		n.kinds = append(n.kinds, n.beside...)
+	}
+	return n
+}
+
+func (n *nemesis) strike(f fault, all []*member, last func()) {
+	n.Shuffle(len(all), reflect.Swapper(all))
+	n.t.Logf("%s %s: %s", time.Now().Format("15:04:05.000"), f.name, all[0].name)
+	n.struck[f.name]++
+	f.run(n.t, all, last)
+	heal(all)
+}
+
+func (n *nemesis) sleep(least, most time.Duration) {
+	time.Sleep(least + time.Duration(n.Int64N(int64(most-least))))
+}
+
+func (n *nemesis) round(round int, all []*member) {
+	if round%len(n.kinds) == 0 {
+		n.Shuffle(len(n.kinds), reflect.Swapper(n.kinds))
+	}
+	f := n.kinds[round%len(n.kinds)]
+	if !*overlap {
+		n.strike(f, all, func() { n.sleep(500*time.Millisecond, 3*time.Second) })
+		return
+	}
+	other := func() {
+		n.sleep(0, 400*time.Millisecond)
+		n.strike(n.beside[n.IntN(len(n.beside))], slices.Clone(all), func() { n.sleep(300*time.Millisecond, 1300*time.Millisecond) })
+	}
+	other() // so that f meets members that are behind
+	n.strike(f, all, other)
+	other()
+}
+
 // TestFaults runs clients on all members under one fault after the other. Every key must be linearizable, listings
 // included, every acknowledged version must be there in the end, and the only error that a fault may cause is 503.
 func TestFaults(t *testing.T) {
-	if *seed == 0 {
-		*seed = uint64(time.Now().Unix())
-	}
-	rng := rand.New(rand.NewPCG(*seed, 0))
-	kinds, image := faults(), ""
 	if *more {
 		useShiftedClocks(t)
 		t.Setenv("AUREOLE_HYPERVISOR", "test")
-		kinds = append(kinds, moreFaults()...)
 	}
+	first := cmp.Or(*seed, uint64(time.Now().Unix()))
+	for seed := first; seed < first+uint64(*histories); seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
+			runHistory(t, newNemesis(t, seed))
+		})
+	}
+}
+
+func runHistory(t *testing.T, n *nemesis) {
+	image := ""
 	a, b, c := three(t)
 	if *more {
 		image = a.importImage()
@@ -102,10 +176,6 @@ func TestFaults(t *testing.T) {
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	for round := 0; round < *rounds && !t.Failed(); round++ {
-		if round%len(kinds) == 0 {
-			rng.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
-		}
-		rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		for _, m := range slices.Repeat(all, 3) {
@@ -117,13 +187,8 @@ func TestFaults(t *testing.T) {
 				clients.Go(func() { h.launch(ctx, to, image, round) })
 			}
 		}
-		time.Sleep(500 * time.Millisecond)
-		f := kinds[round%len(kinds)]
-		t.Logf("seed %d, round %d: %s, %s", *seed, round, f.name, all[0].name)
-		f.run(t, all, func() { time.Sleep(time.Duration(500+rng.IntN(2500)) * time.Millisecond) })
-		for _, m := range all {
-			m.deafen()
-		}
+		time.Sleep(300 * time.Millisecond)
+		n.round(round, all)
 		for _, m := range all {
 			must(t, m.WaitReady())
 		}
@@ -132,13 +197,17 @@ func TestFaults(t *testing.T) {
 	}
 	clients.Wait()
 	all[0].settle()
+	if *more {
+		jumpClocks(all)
+		completeAfter(t, all[0], all[1])
+	}
 	all[0].Kill() // so it is not enough that one member has everything
 	h.judge(all[1])
 	if *more {
 		h.judgeInstances(all[1])
 	}
-	t.Logf("%d faults, %d requests answered, %d writes with an unknown outcome, %d keys, %d versions",
-		*rounds, h.answered.Load(), h.unknown.Load(), len(h.byKey), len(h.versions))
+	t.Logf("%d requests answered, %d writes acknowledged, %d with an unknown outcome, %d operations judged, %d versions; faults: %v",
+		h.answered.Load(), h.written.Load(), h.unknown.Load(), h.operations, len(h.versions), n.struck)
 	if len(h.versions) == 0 {
 		t.Error("no version was written")
 	}

@@ -33,9 +33,11 @@ func (m *member) refuses(text string, args ...string) {
 }
 
 // removeLost removes a member that was killed, as soon as m has noticed that.
-func (m *member) removeLost(lost *member) {
+func (m *member) removeLost(lost *member) { m.remove("--force", lost.name) }
+
+func (m *member) remove(args ...string) {
 	eventually(m.t, "remove", func() error {
-		out, err := m.CLI("cluster", "remove", "--force", lost.name)
+		out, err := m.CLI(append([]string{"cluster", "remove"}, args...)...)
 		if strings.Contains(out, "there is no member") { // an attempt with an unknown outcome has done it
 			return nil
 		}
@@ -115,6 +117,7 @@ func TestJoinIsRefused(t *testing.T) {
 }
 
 func TestRecoverTheSurvivorOfTwo(t *testing.T) {
+	t.Parallel()
 	a := alone(t)
 	b := a.add()
 	a.settle()
@@ -132,6 +135,7 @@ func TestRecoverTheSurvivorOfTwo(t *testing.T) {
 
 // Only a and b have the last objects, and c has heard nothing of b since its folder was copied.
 func TestOlderCopyOfAFolder(t *testing.T) {
+	t.Parallel()
 	a, b, c := three(t)
 	a.fill(0, 1)
 	c.Kill()
@@ -155,6 +159,7 @@ func TestOlderCopyOfAFolder(t *testing.T) {
 }
 
 func TestAnyMemberAnswers(t *testing.T) {
+	t.Parallel()
 	a, b, c := three(t, "--delete-grace", "1s")
 	a.fill(0, 7)
 	t.Run("keys and policies hold at once", func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"encoding/xml"
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"os/exec"
 	"strings"
@@ -28,7 +29,7 @@ func useShiftedClocks(t *testing.T) {
 		import ("os"; "github.com/aureole-cloud/aureole/integration/cluster/testdata/clock")
 		var _ = clock.Follow(os.Getenv("TEST_CLOCK"))`), 0o600))
 	sh(t, `cd "$1"; echo "{\"Replace\": {\"cmd/aureole/clock.go\": \"$2/clock.go\"}}" >"$2/overlay.json"
-		CGO_ENABLED=0 go build -overlay "$2/overlay.json" -ldflags '-s -checklinkname=0' -o "$2/aureole" ./cmd/aureole`, root, dir)
+		CGO_ENABLED=0 go build -trimpath -overlay "$2/overlay.json" -ldflags '-s -checklinkname=0' -o "$2/aureole" ./cmd/aureole`, root, dir)
 	t.Setenv("AUREOLE_TEST_BINARY", dir+"/aureole")
 }
 
@@ -40,15 +41,34 @@ func (m *member) setClocks() {
 	must(m.t, binary.Write(f, binary.NativeEndian, m.clocks))
 }
 
+// jumpClocks sets the clocks as far apart as signatures allow. They stay so.
+func jumpClocks(all []*member) {
+	for i, m := range all {
+		m.clocks.Wall = []int64{600, -600, 0}[i] + rand.Int64N(100)
+		m.setClocks()
+	}
+}
+
+func moreOverlapping() []fault {
+	return []fault{
+		{"clocks jump", func(_ *testing.T, all []*member, last func()) { jumpClocks(all); last() }},
+		{"one link", func(_ *testing.T, all []*member, last func()) { split(all[:1], all[1:2]); last() }},
+		{"deaf", func(_ *testing.T, all []*member, last func()) { all[0].deafen(all[1:]...); last() }},
+	}
+}
+
 func moreFaults() []fault {
 	return []fault{
-		{"clocks jump", func(t *testing.T, all []*member, last func()) {
-			for i, m := range all { // they stay so, within what signatures allow
-				m.clocks.Wall = []int64{600, -600, 0}[i]
-				m.setClocks()
-			}
-			last()
-			completeAfter(t, all[0], all[1])
+		{"join, halves and drain", func(t *testing.T, all []*member, _ func()) {
+			old, fresh := all[0], all[1].add()
+			split(all[1:], []*member{old, fresh})
+			time.Sleep(time.Second)
+			all[0] = fresh
+			heal(append(all, old))
+			eventually(t, "drain", func() error { _, err := fresh.CLI("cluster", "drain", old.name); return err })
+			fresh.settle()
+			fresh.remove(old.name)
+			old.Kill()
 		}},
 		{"suspended", func(t *testing.T, all []*member, _ func()) { // its monotonic clock stands still
 			must(t, all[0].Signal(syscall.SIGSTOP))
@@ -129,7 +149,7 @@ type instance struct {
 func (h *history) launch(ctx context.Context, to wire.Target, image string, round int) {
 	for n := 0; ctx.Err() == nil; n++ {
 		time.Sleep(450 * time.Millisecond)
-		token := fmt.Sprint(round, "-", n%4)
+		token := fmt.Sprint(round, "-", n%2)
 		to, r := ec2(to, "RunInstances&MinCount=1&MaxCount=1&InstanceType=t3.nano&ImageId="+image+"&ClientToken="+token)
 		reply, err := to.Do(&r)
 		if err != nil || reply.Status == 503 {

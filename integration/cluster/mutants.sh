@@ -10,7 +10,7 @@ mutant() { # name, file, sed script, package, tests, further flags
 	sed "$3" "$2" >"$tmp/mutant.go"
 	if cmp -s "$2" "$tmp/mutant.go"; then echo "OUTDATED  $1"; missed=1; return; fi
 	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
-	[ "$4" != integration/cluster ] || CGO_ENABLED=0 go build -overlay "$tmp/overlay.json" -o "$tmp/aureole" ./cmd/aureole
+	[ "$4" != integration/cluster ] || CGO_ENABLED=0 go build -trimpath -overlay "$tmp/overlay.json" -o "$tmp/aureole" ./cmd/aureole
 	AUREOLE_TEST_BINARY=$tmp/aureole go test -overlay "$tmp/overlay.json" -vet off -count 1 -failfast "./$4" -run "$5" ${6:-} >"$tmp/log" 2>&1 || true
 	if grep -q '^--- FAIL' "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; tail -n 5 "$tmp/log"; missed=1; fi
 }
@@ -34,4 +34,6 @@ mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
 mutant 'the copy on a second machine is spare' storage/repair/replicate.go 's/ && !standsIn(rg, p, id)//' storage/repair TestReplicatorKeeps
 mutant 'a late connection is dropped' storage/peer/link.go 's/c.Release()/c.Close()/' storage/peer TestCallers
+mutant 'a listing is not current' storage/cluster/store.go 's/return e.View(/return s.Store.View(/' integration/cluster TestFaults '-faults.rounds 2'
+mutant 'bodies are not synced' storage/blob/group.go 's/s.grow.file.SyncData()/error(nil)/' integration/cluster TestFaults '-faults.power -faults.rounds 12'
 exit $missed

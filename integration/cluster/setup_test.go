@@ -45,6 +45,7 @@ type member struct {
 	t              testing.TB
 	name, ip, disk string
 	opts           harness.Options
+	deaf           bool
 	clocks         struct{ Wall, Monotonic int64 } // offsets in seconds; see useShiftedClocks
 }
 
@@ -74,6 +75,9 @@ func machine(t testing.TB, args ...string) *member {
 		Args: append([]string{"--member-name", m.name}, args...), Env: []string{"TEST_CLOCK=" + dir + "/clock"},
 	}
 	m.setClocks()
+	if *power {
+		m.format()
+	}
 	t.Cleanup(func() {
 		if m.Server != nil {
 			m.Kill()
@@ -84,7 +88,7 @@ func machine(t testing.TB, args ...string) *member {
 				t.Logf("end of the log of %s:\n%s", m.name, m.LogTail(3<<10))
 			}
 		}
-		sh(t, `umount -l "$1"; ip netns delete $2`, m.disk, m.name)
+		sh(t, `while mountpoint -q "$1"; do umount -l "$1"; done; ip netns delete $2`, m.disk, m.name)
 	})
 	return m
 }
@@ -142,6 +146,10 @@ func (m *member) cli(args ...string) string {
 
 // deafen drops the packets that m gets from others, instead of those that it has dropped before. Clients still reach it.
 func (m *member) deafen(others ...*member) {
+	if !m.deaf && len(others) == 0 {
+		return
+	}
+	m.deaf = len(others) > 0
 	rules := ""
 	for _, o := range others {
 		rules += "ip saddr " + o.ip + " drop; "

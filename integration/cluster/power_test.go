@@ -1,0 +1,71 @@
+package cluster
+
+import (
+	"flag"
+	"os"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+var power = flag.Bool("faults.power", false, "give members ext4 on loop devices, and add power cuts to TestFaults")
+
+// format puts ext4 over the member's tmpfs, which holds its image.
+func (m *member) format() {
+	sh(m.t, `mkfs.ext4 -q -m 0 -N 4096 -J size=16 -E lazy_journal_init "$1/image" 4g`, m.disk)
+	m.mount()
+}
+
+// mount mounts the image so that nothing but a sync commits the journal.
+func (m *member) mount() {
+	sh(m.t, `mount -t ext4 -o loop,commit=600,noauto_da_alloc "$1/image" "$1"; rm -rf "$1/lost+found"`, m.disk)
+}
+
+// cutPower ends members at one moment, and drops all that they have not synced.
+func cutPower(t *testing.T, members []*member) {
+	const shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH
+	for _, m := range members {
+		must(t, m.Signal(syscall.SIGKILL))
+	}
+	for _, m := range members {
+		must(t, os.WriteFile(m.disk+"/unsynced", []byte("lost"), 0o600))
+		disk, err := os.Open(m.disk)
+		must(t, err)
+		must(t, unix.IoctlSetPointerInt(int(disk.Fd()), shutdown, withoutFlush))
+		must(t, disk.Close())
+	}
+	for _, m := range members {
+		m.Kill()
+		eventually(t, "unmount", func() error { return unix.Unmount(m.disk, 0) })
+		m.mount()
+		if left, _ := os.ReadFile(m.disk + "/unsynced"); string(left) == "lost" {
+			t.Fatal("the power cut has kept a write that was not synced")
+		}
+		must(t, os.RemoveAll(m.disk+"/unsynced"))
+	}
+}
+
+func powerFaults() []fault {
+	of := func(n int) func(*testing.T, []*member, func()) {
+		return func(t *testing.T, all []*member, last func()) {
+			cutPower(t, all[:n])
+			for _, m := range all[1:n] { // they must have everything without the first
+				must(t, m.Launch())
+			}
+			last()
+			must(t, all[0].Launch())
+		}
+	}
+	return []fault{{"power cut of one", of(1)}, {"power cut of two", of(2)}, {"power cut of all", of(3)}}
+}
+
+// fillDisk leaves the member about 500 KiB.
+func (m *member) fillDisk() (free func()) {
+	if *power {
+		sh(m.t, `fallocate -l $(($(df --output=avail "$1" | tail -1) - 500))k "$1/filler" || test -s "$1/filler"`, m.disk)
+		return func() { must(m.t, os.Remove(m.disk+"/filler")) }
+	}
+	sh(m.t, `until mount -o remount,size=$(($(df --output=used "$1" | tail -1) + 500))k "$1"; do :; done`, m.disk)
+	return func() { sh(m.t, `mount -o remount,size=16g "$1"`, m.disk) }
+}
