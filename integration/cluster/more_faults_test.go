@@ -87,7 +87,7 @@ func moreFaults() []fault {
 			must(t, m.Start())
 			last()
 			m.Kill()
-			sh(t, `rm -rf "$1"/*; mv "$1.older"/* "$1"; rm -r "$1.older"`, m.disk)
+			sh(t, `rm -rf "$1"/*; mv "$1.older"/* "$1"; rm -r "$1.older"; sync -f "$1"`, m.disk)
 			must(t, m.Start())
 			m.settle()
 		}},
