@@ -66,8 +66,12 @@ cat <<END
     aws s3 mb s3://my-bucket && aws s3 sync docs s3://my-bucket
 END
 [ -z "$image" ] || cat <<END
-    aws ec2 run-instances --image-id $image --instance-type t3.nano --count 3 \\
+    (umask 077; aws ec2 create-key-pair --key-name demo --key-type ed25519 --query KeyMaterial --output text >$dir/demo.pem)
+    aws ec2 authorize-security-group-ingress --group-name default --protocol tcp --port 22 --cidr 0.0.0.0/0
+    aws ec2 run-instances --image-id $image --instance-type t3.nano --key-name demo --count 3 \\
         --tag-specifications 'ResourceType=volume,Tags=[{Key=aureole:mirror,Value=true}]'
+    aws ec2 describe-instances --query 'Reservations[].Instances[].PublicIpAddress'
+    ssh -i $dir/demo.pem root@ADDRESS    # the guests reach each other, but not the internet
 END
 cat <<END
     $bin cluster status --data $dir/1/data
