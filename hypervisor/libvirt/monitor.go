@@ -67,22 +67,31 @@ func (d *Driver) awaitStatus(ctx context.Context, name, query string, busy ...st
 // prepareMigration makes migrations leave out a memory file, and returns the path for their socket. That is beside the
 // monitor's socket, in a folder that the emulator may use and that the daemon removes with it.
 func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bool) (*net.UnixAddr, error) {
+	dir, err := d.emulatorFolder(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return &net.UnixAddr{Net: "unix", Name: filepath.Join(dir, "memory.sock")},
+		d.monitor(ctx, name, "migrate-set-capabilities", object{"capabilities": []object{
+			{"capability": "x-ignore-shared", "state": true},
+			{"capability": "auto-converge", "state": true},
+			{"capability": "late-block-activate", "state": lateDisks},
+		}}, nil)
+}
+
+// emulatorFolder returns the folder in which the emulator of a machine may make files. The daemon removes it with the emulator.
+func (d *Driver) emulatorFolder(ctx context.Context, name string) (string, error) {
 	var devices []struct{ Label, Filename string }
 	if err := d.monitor(ctx, name, "query-chardev", object{}, &devices); err != nil {
-		return nil, err
+		return "", err
 	}
 	for _, dev := range devices {
 		path, _, _ := strings.Cut(strings.TrimPrefix(dev.Filename, "unix:"), ",")
 		if dev.Label == "charmonitor" && filepath.IsAbs(path) {
-			return &net.UnixAddr{Net: "unix", Name: filepath.Join(filepath.Dir(path), "memory.sock")},
-				d.monitor(ctx, name, "migrate-set-capabilities", object{"capabilities": []object{
-					{"capability": "x-ignore-shared", "state": true},
-					{"capability": "auto-converge", "state": true},
-					{"capability": "late-block-activate", "state": lateDisks},
-				}}, nil)
+			return filepath.Dir(path), nil
 		}
 	}
-	return nil, fmt.Errorf("%w: the monitor of %s has no socket", hypervisor.ErrUnsupported, name)
+	return "", fmt.Errorf("%w: the monitor of %s has no socket", hypervisor.ErrUnsupported, name)
 }
 
 // giveToEmulator makes the emulator's user the owner of a file.

@@ -3,12 +3,16 @@ package libvirt
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"image"
 	"image/jpeg"
-	"image/png"
+	"io"
+	"os"
+	"path/filepath"
 	"slices"
+	"syscall"
 
 	lv "github.com/digitalocean/go-libvirt"
 
@@ -26,7 +30,6 @@ func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte
 	if d.test {
 		return nil, fmt.Errorf("screenshot %s: %w: test instances have no display", name, hypervisor.ErrUnsupported)
 	}
-	var picture limited
 	err := d.on(ctx, "screenshot", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		v, err := d.views(l, dom)
 		switch {
@@ -43,23 +46,14 @@ func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte
 			return fmt.Errorf("%w: the machine has no display", hypervisor.ErrUnsupported)
 		}
 		if wake {
-			if err := l.DomainSendKey(dom, uint32(lv.KeycodeSetLinux), 0, []uint32{keyShift}, 0); err != nil {
-				return err
-			}
+			return l.DomainSendKey(dom, uint32(lv.KeycodeSetLinux), 0, []uint32{keyShift}, 0)
 		}
-		// go-libvirt fails after every picture: it decodes the end of the stream as the answer. decodeScreen finds a picture
-		// that is not complete.
-		for range 5 { // now and then the stream is empty
-			if _, err = l.DomainScreenshot(dom, &picture, 0, 0); picture.b.Len() > 0 {
-				return nil
-			}
-		}
-		return err
+		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	screen, err := decodeScreen(&picture.b)
+	screen, err := d.dumpScreen(ctx, name)
 	if err != nil {
 		return nil, fmt.Errorf("screenshot %s: %w", name, err)
 	}
@@ -68,21 +62,33 @@ func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte
 	return out.Bytes(), err
 }
 
-// limited is a buffer with a maximum size.
-type limited struct{ b bytes.Buffer }
-
-func (w *limited) Write(p []byte) (int, error) {
-	if w.b.Len()+len(p) > maxScreenshot {
-		return 0, errors.New("the picture is too large")
+// dumpScreen has the emulator write its display to a file. The daemon would send it as a stream, whose end go-libvirt does not
+// handle reliably.
+func (d *Driver) dumpScreen(ctx context.Context, name string) (image.Image, error) {
+	dir, err := d.emulatorFolder(ctx, name)
+	if err != nil {
+		return nil, err
 	}
-	return w.b.Write(p)
+	path := filepath.Join(dir, "screen-"+rand.Text())
+	defer os.Remove(path)
+	if err := d.monitor(ctx, name, "screendump", object{"filename": path}, nil); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NOFOLLOW|syscall.O_NONBLOCK, 0) // the emulator is not trusted
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	defer context.AfterFunc(ctx, func() { f.Close() })()
+	var picture bytes.Buffer
+	if _, err := picture.ReadFrom(io.LimitReader(f, maxScreenshot)); err != nil {
+		return nil, err
+	}
+	return decodeScreen(&picture)
 }
 
-// decodeScreen decodes a PNG file, or the PPM file that older daemons send.
+// decodeScreen decodes a PPM file.
 func decodeScreen(b *bytes.Buffer) (image.Image, error) {
-	if c, err := png.DecodeConfig(bytes.NewReader(b.Bytes())); err == nil && 3*c.Width*c.Height <= maxScreenshot {
-		return png.Decode(b)
-	}
 	var width, height uint16
 	if _, err := fmt.Fscanf(b, "P6\n%d %d\n255\n", &width, &height); err != nil || b.Len() != 3*int(width)*int(height) {
 		return nil, errors.New("the picture is too large or has an unknown format")
