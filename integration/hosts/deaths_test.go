@@ -73,8 +73,8 @@ func (w *trial) outages() []fault {
 		}
 	}
 	return []fault{
-		{"kill -9 without a majority", withoutMajority(w.host.kill)},
 		{"partition without a majority", withoutMajority(w.host.partition)},
+		{"kill -9 without a majority", withoutMajority(w.host.kill)},
 		{"power cut of the mirror", func(t testing.TB) { w.powerCut(t, w.mirror) }},
 		{"partition of the mirror", w.mirror.partition},
 	}
