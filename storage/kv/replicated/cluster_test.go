@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -336,6 +337,26 @@ func TestPauseShowsOneMoment(t *testing.T) {
 			if first != second && first != second+1 {
 				t.Errorf("the shards have %d and %d commits", first, second)
 			}
+		}
+	})
+}
+
+// One connection to b hangs while a tries to pass its lead to b. Then a loses the lead, and gets it back.
+func TestLeadIsPassedToAMemberWhoseEntriesHang(t *testing.T) {
+	withThree(t, func(t *testing.T, c *cluster) {
+		for range 8 {
+			time.Sleep(15 * time.Second)
+			var holding atomic.Bool
+			holding.Store(true)
+			c.net.Cut(func(from, to string) bool { return from == "a" && to == "b" && holding.Load() })
+			c.must(put(c.member("a"), 0, "k", 1))
+			holding.Store(false)
+			c.member("a").SetMembers([]replicated.Member{{ID: "b"}, {ID: "a"}, {ID: "c"}})
+			time.Sleep(8 * time.Second)
+			c.net.Cut(func(from, to string) bool { return from == "a" || to == "a" })
+			c.member("a").introduce(c.members)
+			time.Sleep(4 * time.Second)
+			c.net.Cut(nil)
 		}
 	})
 }

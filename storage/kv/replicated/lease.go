@@ -39,6 +39,9 @@ type leadership struct {
 	confirming turn
 	revoking   turn
 
+	passed  time.Time // last attempt to pass the lead on; only group.run uses it
+	sending sync.Map  // by member: since when entries or a snapshot are being sent to it
+
 	mu      sync.Mutex
 	writes  int // in progress
 	written time.Time

@@ -86,10 +86,18 @@ func (g *group) reconfigure(l *leadership) bool {
 	if at := slices.Index(want, g.st.id); at > 0 {
 		want = want[:1]
 	}
-	if want[0] != g.st.id && time.Since(l.elected) > 4*timeout {
-		g.transfer(want)
+	if want[0] != g.st.id && time.Since(l.elected) > 4*timeout && time.Since(l.passed) > 10*timeout &&
+		g.transfer(slices.DeleteFunc(want, l.stuck)) {
+		l.passed = time.Now()
 	}
 	return false
+}
+
+// stuck reports whether the replication to a member is held up. The library queues one transfer behind it. A second one waits
+// for good if the term ends meanwhile, and this member then refuses all commands whenever it leads.
+func (l *leadership) stuck(id string) bool {
+	since, ok := l.sending.Load(id)
+	return ok && time.Since(since.(time.Time)) > l.g.st.cfg.Election/2
 }
 
 // canSpare reports whether the voters have a majority that answers without one of them.
@@ -114,14 +122,15 @@ func (g *group) caughtUp(id string) bool {
 	return err == nil && !p.stalled && p.applied > 0 && p.applied+few >= own
 }
 
-// transfer passes the lead to the first of the candidates that can take it.
-func (g *group) transfer(candidates []string) {
+// transfer passes the lead to the first of the candidates that can take it, and reports whether there is one.
+func (g *group) transfer(candidates []string) bool {
 	for _, id := range candidates {
 		if id != g.st.id && slices.Contains(g.voters(), id) && g.caughtUp(id) {
 			g.raft.LeadershipTransferToServer(raft.ServerID(id), raft.ServerAddress(id))
-			return
+			return true
 		}
 	}
+	return false
 }
 
 // Resign passes the lead of all shards to other members, so that they need not wait for an election when this one stops.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -95,6 +96,10 @@ func (t transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *ra
 // retry calls send until it succeeds or is no longer needed. After errors the library would pause for up to 10 s, in which a
 // member that is back could not be used.
 func (t transport) retry(id raft.ServerID, term uint64, send func() error) error {
+	if l := t.leadership(term); l.term == term {
+		l.sending.Store(string(id), time.Now())
+		defer l.sending.Delete(string(id))
+	}
 	for {
 		err := peer.ErrUnreachable
 		if t.st.cfg.Node.Up(string(id)) && !t.stalled() {
