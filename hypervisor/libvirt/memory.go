@@ -138,6 +138,11 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 		memory = []string{"-object", fmt.Sprintf("memory-backend-ram,id=saved,size=%d", s.Memory), "-machine", savedMemory}
 	}
 	x.QEMUCommandline = commandLine(append(memory, "-incoming", "defer")...) // for this run only
+	if s.MemoryFile != "" {
+		// libvirt 9.0 asks the emulator for each feature of the processor singly, which takes a fifth of a warm launch. Without this
+		// capability it asks for all at once.
+		x.QEMUCapabilities = &lx.DomainQEMUCapabilities{Del: []lx.DomainQEMUCapabilitiesEntry{{Name: "cpu-unavailable-features"}}}
+	}
 	text, err := x.Marshal()
 	if err != nil {
 		return err
