@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -70,7 +71,7 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	if d.Format == hypervisor.Raw {
 		return createRaw(ctx, d, size)
 	}
-	args := []string{"create", "-q", "-f", string(QCOW2)}
+	args := []string{"-f", string(QCOW2)}
 	switch {
 	case len(d.Layers) > 0:
 		args = append(args, "-u", "-F", string(QCOW2), "-b", d.Layers[0])
@@ -85,7 +86,23 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	if d.Key != "" { // the key is random, so a slow derivation would add nothing
 		args = append(args, "-o", "encrypt.format=luks,encrypt.key-secret=key,encrypt.iter-time=10")
 	}
-	return run(ctx, tool(ctx, d.Key, "qemu-img", append(args, d.Path, strconv.FormatInt(size, 10))...))
+	return create(ctx, d, size, args...)
+}
+
+// create runs qemu-img create. For a LUKS header the tool times its key derivation, and QEMU 7.2.22 gives up if the first round
+// fits between two ticks of the kernel (crypto/pbkdf.c). On a fast processor that is common, so create tries again.
+func create(ctx context.Context, d *hypervisor.Disk, size int64, options ...string) error {
+	const attempts = 100
+	for n := 1; ; n++ {
+		args := slices.Concat([]string{"create", "-q"}, options, []string{d.Path, strconv.FormatInt(size, 10)})
+		err := run(ctx, tool(ctx, d.Key, "qemu-img", args...))
+		if err == nil || n == attempts || !strings.Contains(err.Error(), "Unable to get accurate CPU usage") {
+			return err
+		}
+		if err := os.WriteFile(d.Path, nil, 0o600); err != nil { // the tool has removed it, and would make one that all can read
+			return err
+		}
+	}
 }
 
 // createRaw makes a raw disk of zeros. With a key they have to be written: a hole of the file would read as noise.
@@ -93,10 +110,10 @@ func createRaw(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	if d.Key == "" {
 		return os.Truncate(d.Path, size)
 	}
-	bytes := strconv.FormatInt(size, 10)
-	if err := run(ctx, tool(ctx, d.Key, "qemu-img", "create", "-q", "-f", "luks", "-o", "key-secret=key,iter-time=10", d.Path, bytes)); err != nil {
+	if err := create(ctx, d, size, "-f", "luks", "-o", "key-secret=key,iter-time=10"); err != nil {
 		return err
 	}
+	bytes := strconv.FormatInt(size, 10)
 	return run(ctx, tool(ctx, d.Key, "qemu-img", "convert", "-n", `json:{"driver":"null-co","read-zeroes":true,"size":`+bytes+`}`, "-O", "luks", source(d)))
 }
 
