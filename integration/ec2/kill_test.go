@@ -283,13 +283,11 @@ func (c *cloud) killAt(t *testing.T, libvirt *intercept, s *stage, want types.In
 	hit := make(chan struct{})
 	kill := func() { _ = c.Signal(os.Kill); close(hit) }
 	acted := make(chan struct{})
-	go func() { c.act(t.Context(), t, s.action); close(acted) }()
 	watching, stop := context.WithCancel(t.Context())
 	defer stop()
 	switch {
 	case s.proc != 0:
 		libvirt.at(s.proc, s.when, kill)
-		defer libvirt.disarm()
 	case s.seen == nil:
 		go func() { <-acted; kill() }()
 	default:
@@ -304,13 +302,15 @@ func (c *cloud) killAt(t *testing.T, libvirt *intercept, s *stage, want types.In
 			kill()
 		}()
 	}
+	go func() { c.act(t.Context(), t, s.action); close(acted) }() // last, or it could pass the stage before anybody watches
 	select {
 	case <-hit:
 	case <-time.After(boot):
 		t.Errorf("%s never gets to: %s", s.action, s.name)
-		c.Kill()
 	}
-	c.Kill() // waits for the end
+	stop()
+	libvirt.disarm() // the next process must live
+	c.Kill()         // waits for the end
 	took := time.Since(begin)
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
