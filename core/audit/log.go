@@ -96,7 +96,7 @@ func (l *Log) Append(r *Record) error {
 	if _, err := strconv.ParseUint(r.Account, 10, 63); err != nil {
 		return fmt.Errorf("audit: account: %w", err)
 	}
-	line, err := json.Marshal(r)
+	line, err := r.marshal()
 	if err == nil {
 		err = l.write(r.Account, append(line, '\n'))
 	}

@@ -9,6 +9,9 @@
 package audit
 
 import (
+	"bytes"
+	"encoding/json"
+	"slices"
 	"time"
 )
 
@@ -34,6 +37,25 @@ type Record struct {
 	Management   bool       `json:"managementEvent"`
 	Account      string     `json:"recipientAccountId"` // who may look it up
 	Category     string     `json:"eventCategory"`      // Management or Data
+}
+
+// Compact is a response in valid JSON without line breaks. Unlike a json.RawMessage it is not read again when it is written.
+type Compact []byte
+
+func (r *Record) marshal() ([]byte, error) {
+	response, ok := r.Response.(Compact)
+	if !ok {
+		return json.Marshal(r)
+	}
+	without := *r
+	without.Response = nil
+	line, err := json.Marshal(&without)
+	if err != nil {
+		return nil, err
+	}
+	const member = `"responseElements":` // the last one, because parameters may have any names
+	at := bytes.LastIndex(line, []byte(member)) + len(member)
+	return slices.Concat(line[:at], response, line[at+len("null"):]), nil
 }
 
 // Identity is the sender of a call.

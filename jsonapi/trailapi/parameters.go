@@ -3,7 +3,6 @@ package trailapi
 import (
 	"bytes"
 	"encoding/json"
-	"encoding/xml"
 	"net/url"
 	"slices"
 	"strconv"
@@ -61,48 +60,6 @@ func parameters(input string) map[string]any {
 	return all
 }
 
-// element is an element of any XML document.
-type element struct {
-	XMLName  xml.Name
-	Text     string    `xml:",chardata"`
-	Children []element `xml:",any"`
-}
-
-// elements returns the members of a response in XML or JSON.
-func elements(output []byte) map[string]any {
-	if len(output) > maxDocument {
-		return map[string]any{"omitted": true}
-	}
-	if !bytes.HasPrefix(output, []byte("<")) {
-		return parameters(string(output))
-	}
-	var root element
-	_ = xml.Unmarshal(output, &root) // this server wrote it
-	if len(root.Children) > 0 && strings.HasSuffix(root.Children[0].XMLName.Local, "Result") {
-		root = root.Children[0]
-	}
-	all, _ := root.value().(map[string]any)
-	delete(all, "ResponseMetadata")
-	return all
-}
-
-func (e *element) value() any {
-	members, list := map[string]any{}, []any{}
-	for _, c := range e.Children {
-		list = append(list, c.value())
-		members[c.XMLName.Local] = list[len(list)-1]
-	}
-	switch {
-	case len(list) == 0:
-		return e.Text
-	case members["member"] != nil:
-		return list
-	case members["item"] != nil: // EC2's lists
-		return map[string]any{"items": list}
-	}
-	return members
-}
-
 // secret reports whether a member holds a secret. It goes by words, so that it also holds for actions that are added later.
 func secret(name string) bool {
 	switch name = strings.ToLower(name); name {
@@ -114,6 +71,8 @@ func secret(name string) bool {
 	}, func(word string) bool { return strings.Contains(name, word) })
 }
 
+func presigned(url string) bool { return strings.Contains(url, "Signature=") }
+
 // cleaner gives members the form that they have in a record.
 type cleaner struct {
 	record *audit.Record // gets the resources that the members name
@@ -124,7 +83,7 @@ type cleaner struct {
 // members of a form.
 func (c *cleaner) clean(name string, value any) any {
 	text, _ := value.(string)
-	if secret(name) || strings.Contains(text, "Signature=") { // a presigned URL
+	if secret(name) || presigned(text) {
 		c.hid = true
 		return hidden
 	}
@@ -161,6 +120,9 @@ func (c *cleaner) clean(name string, value any) any {
 // addResource adds the resource that a member names, if any.
 func (c *cleaner) addResource(name, value string) {
 	r := c.record
+	if len(r.Resources) >= maxResources {
+		return
+	}
 	var res audit.Resource
 	switch kind, isID := ids.KindOf(value); {
 	case name == "UserName", name == "RoleName", name == "GroupName" && r.Source == "iam.amazonaws.com":
@@ -178,7 +140,7 @@ func (c *cleaner) addResource(name, value string) {
 	default:
 		return
 	}
-	if len(r.Resources) < maxResources && !slices.Contains(r.Resources, res) {
+	if !slices.Contains(r.Resources, res) {
 		r.Resources = append(r.Resources, res)
 	}
 }

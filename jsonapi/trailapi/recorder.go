@@ -2,7 +2,7 @@ package trailapi
 
 import (
 	"cmp"
-	"fmt"
+	"encoding/json"
 	"net"
 	"slices"
 	"strings"
@@ -95,12 +95,8 @@ func (c *Recorder) record(e *awshttp.Event, data bool) *audit.Record {
 		r.Request = w.clean("", request)
 	}
 	if e.Code == "" && !r.ReadOnly {
-		response := elements(e.Output)
-		if assumedByToken(e) {
-			addWebIdentity(r, response)
-		}
-		if len(response) > 0 {
-			r.Response = w.clean("", response)
+		if r.Response = w.response(e.Output); assumedByToken(e) {
+			addWebIdentity(r)
 		}
 	}
 	if r.ErrorMessage = clip(e.Message); e.Code != "" && e.Status != 403 && (w.hid || len(e.Input) > maxDocument) {
@@ -126,12 +122,17 @@ func addObject(r *audit.Record, request map[string]any, bucket, key string) map[
 }
 
 // addWebIdentity gives the record of AssumeRoleWithWebIdentity, which nobody signs, to the account of the role.
-func addWebIdentity(r *audit.Record, response map[string]any) {
-	session, _ := response["AssumedRoleUser"].(map[string]any)
-	if arn := strings.Split(fmt.Sprint(session["Arn"]), ":"); len(arn) > 4 {
+func addWebIdentity(r *audit.Record) {
+	var response struct {
+		AssumedRoleUser             struct{ Arn string }
+		SubjectFromWebIdentityToken string
+	}
+	text, _ := r.Response.(audit.Compact)
+	_ = json.Unmarshal(text, &response) // otherwise the record stays with the operator's account
+	if arn := strings.Split(response.AssumedRoleUser.Arn, ":"); len(arn) > 4 {
 		r.Account = arn[4]
 	}
-	r.Identity = audit.Identity{Type: "WebIdentityUser", UserName: fmt.Sprint(response["SubjectFromWebIdentityToken"])}
+	r.Identity = audit.Identity{Type: "WebIdentityUser", UserName: response.SubjectFromWebIdentityToken}
 }
 
 // readOnly reports whether an action changes nothing. The responses of such actions are not recorded.

@@ -1,0 +1,57 @@
+package trailapi
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/awshttp/queryxml"
+	"github.com/aureole-cloud/aureole/core/audit"
+)
+
+func recorded(output []byte) (string, *audit.Record) {
+	r := new(audit.Record)
+	text, ok := (&cleaner{record: r}).response(output).(audit.Compact)
+	if !ok {
+		return "null", r
+	}
+	return string(text), r
+}
+
+func TestResponse(t *testing.T) {
+	const head = `<?xml version="1.0" encoding="UTF-8"?>` + "\n" + `<R xmlns="http://a/b/">`
+	for body, want := range map[string]string{
+		``: `null`,
+		`<ResponseMetadata><RequestId>1</RequestId></ResponseMetadata>`:                           `null`,
+		`<AResult/><ResponseMetadata><RequestId>1</RequestId></ResponseMetadata>`:                 `null`,
+		`<AResult><Id>2</Id></AResult><ResponseMetadata><Id>1</Id></ResponseMetadata>`:            `{"id":"2"}`,
+		`<a/><b></b><set><item><x>1</x></item><item/></set>`:                                      `{"a":"","b":"","set":{"items":[{"x":"1"},""]}}`,
+		`<Names><member>a</member><member><B>b</B></member></Names>`:                              `{"names":["a",{"b":"b"}]}`,
+		`<keyMaterial>s</keyMaterial><a>1</a>`:                                                    `{"keyMaterial":"` + hidden + `","a":"1"}`,
+		`<Secrets><member><a>s</a><b/></member></Secrets><userData/><a>1</a>`:                     `{"secrets":"` + hidden + `","userData":"` + hidden + `","a":"1"}`,
+		`<urls><item>http://a/?b&amp;X-Amz-Signature=s</item></urls><clientToken>t</clientToken>`: `{"urls":{"items":["` + hidden + `"]},"clientToken":"t"}`,
+	} {
+		if got, _ := recorded([]byte(head + body + "</R>")); got != want {
+			t.Errorf("%s\n got %s\nwant %s", body, got, want)
+		}
+	}
+	_, r := recorded([]byte(head + `<set><item><instanceId>i-0123456789abcdef0</instanceId></item></set></R>`))
+	if len(r.Resources) != 1 || r.Resources[0].Type != "AWS::EC2::Instance" {
+		t.Errorf("resources %v", r.Resources)
+	}
+}
+
+// Text of a client cannot change the structure of a record.
+func TestResponseKeepsText(t *testing.T) {
+	for _, text := range []string{`"},"a":"\`, "</a><secret>", "&amp; &lt &#65;", "\t\r\n", "grün \u2028 \u0085", " / >"} {
+		w := queryxml.NewWriter(nil)
+		w.Open("R")
+		w.Text("a", text)
+		w.Close("R")
+		line, _ := recorded(w.Bytes())
+		var got map[string]string
+		if err := json.Unmarshal([]byte(line), &got); err != nil || len(got) != 1 || strings.Contains(line, "\n") || got["a"] != text {
+			t.Errorf("%q became %s", text, line)
+		}
+	}
+}
