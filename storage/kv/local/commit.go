@@ -77,6 +77,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 	}
 	sh.rows.keepCounters(b, index, sh.mu.machine.Counters())
 	sh.tail.append(index, event)
+	sh.renewFilter()
 	return index, nil
 }
 

@@ -47,6 +47,8 @@ func (g *gate) shut() bool {
 	return true
 }
 
+func (g *gate) isShut() bool { return g.state.Load() < 0 }
+
 func (g *gate) count() int64 {
 	n := g.state.Load()
 	if n < 0 {

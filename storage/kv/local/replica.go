@@ -56,6 +56,7 @@ func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position ui
 	}
 	sh.rows.keepCounters(b, index, sh.mu.machine.Counters())
 	sh.publish(index, event)
+	sh.renewFilter()
 	st.commits.Add(1)
 	return index, nil
 }

@@ -77,6 +77,9 @@ type cachedReader struct {
 	writes  atomic.Uint64 // counts the beginnings and the ends of writes, so it is odd during one
 	cleared atomic.Uint64 // rows that were read before this count of writes are stale
 	key     []byte        // scratch of write
+
+	filter atomic.Pointer[keyFilter] // nil if there is none; a write adds its keys before Pebble applies it
+	absent atomic.Int64              // reads from Pebble that have found nothing
 }
 
 type nopCloser struct{}
@@ -85,6 +88,9 @@ func (nopCloser) Close() error { return nil }
 
 // Get implements fsm.Reader.
 func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
+	if r.filter.Load().lacks(key) {
+		return nil, nil, pebble.ErrNotFound
+	}
 	set, hash := r.cache.locate(key)
 	if stored, ok := r.lookup(set, key, hash); ok && len(stored) == 0 {
 		return nil, nil, pebble.ErrNotFound
@@ -93,6 +99,9 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 	}
 	before := r.writes.Load()
 	stored, closer, err := r.db.Get(key)
+	if err == pebble.ErrNotFound {
+		r.absent.Add(1)
+	}
 	if known := err == nil && len(stored) > 0 || err == pebble.ErrNotFound; known && len(key)+len(stored) <= maxCachedRow {
 		r.add(set, key, cachedRow{data: slices.Concat(key, stored), hash: hash, keyLen: uint32(len(key)), readAt: before})
 	}
@@ -129,6 +138,14 @@ func (r *cachedReader) add(set *rowSet, key []byte, row cachedRow) {
 func (r *cachedReader) write(b *kv.Batch, apply func() error) error {
 	now := r.writes.Add(1)
 	defer r.writes.Add(1)
+	if b == nil {
+		r.filter.Store(nil)
+	} else if f := r.filter.Load(); f != nil {
+		for i := range b.Ops {
+			r.key = fsm.AppendKey(r.key[:0], r.shard, b.Ops[i].Key)
+			f.add(r.key)
+		}
+	}
 	if b == nil || slices.ContainsFunc(b.Ops, func(o kv.Op) bool { return o.Kind == kv.OpDeleteRange }) {
 		r.cleared.Store(now)
 		return apply()

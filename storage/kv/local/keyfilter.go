@@ -1,0 +1,79 @@
+package local
+
+import (
+	"hash/maphash"
+	"sync/atomic"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/fsm"
+)
+
+const (
+	filterWords = 1 << 17 // 1 MiB
+	// filterKeys is the number of keys at which a filter lets a few percent of the absent ones pass.
+	filterKeys = 8 * filterWords
+	// filterAfter is the number of reads of absent keys that makes a filter worth its scan.
+	filterAfter = 1000
+)
+
+// keyFilter is a Bloom filter of all keys of the control shard. Most conditions there say that a new id or address is not taken.
+// Pebble's own filters are only for tables, so it would search every memtable for each, while the shard is locked.
+type keyFilter struct {
+	seed  maphash.Seed
+	words []atomic.Uint64
+	keys  atomic.Int64 // that were added, and new to it
+	ready atomic.Bool  // it also has the keys that were written before it was made
+}
+
+// locate returns the word of a key, and its bits in it.
+func (f *keyFilter) locate(key []byte) (*atomic.Uint64, uint64) {
+	h := maphash.Bytes(f.seed, key)
+	return &f.words[(h>>32)%filterWords], 1<<(h&63) | 1<<(h>>6&63) | 1<<(h>>12&63) | 1<<(h>>18&63)
+}
+
+func (f *keyFilter) add(key []byte) {
+	if word, bits := f.locate(key); word.Or(bits)&bits != bits {
+		f.keys.Add(1)
+	}
+}
+
+// lacks reports whether a Pebble key surely does not exist. f may be nil.
+func (f *keyFilter) lacks(key []byte) bool {
+	if f == nil || !f.ready.Load() {
+		return false
+	}
+	word, bits := f.locate(key)
+	return word.Load()&bits != bits
+}
+
+// renewFilter begins to make a filter if there is a need for one, or if the last one is full of keys that may be deleted by now. The
+// caller must hold the shard's lock.
+func (sh *shard) renewFilter() {
+	r := &sh.rows
+	old := r.filter.Load()
+	if sh.id != kv.Control || old != nil && (!old.ready.Load() || old.keys.Load() < filterKeys) || r.absent.Load() < filterAfter || !sh.st.gate.enter() {
+		return
+	}
+	f := &keyFilter{seed: maphash.MakeSeed(), words: make([]atomic.Uint64, filterWords)}
+	r.filter.Store(f)
+	go func() {
+		defer sh.st.leave()
+		f.ready.Store(sh.addKeys(f))
+	}()
+}
+
+// addKeys adds the keys that exist, and reports whether it has added all. It gives up on a shard that would fill the filter.
+func (sh *shard) addKeys(f *keyFilter) bool {
+	lower, upper := fsm.UserBounds(sh.id, nil, nil)
+	it, err := sh.st.db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
+	if err != nil {
+		return false
+	}
+	ok := it.First()
+	for ; ok && f.keys.Load() < filterKeys/2 && !sh.st.gate.isShut(); ok = it.Next() {
+		f.add(it.Key())
+	}
+	return it.Close() == nil && !ok
+}

@@ -1,0 +1,95 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// The filter hides no key: none from before it, none that is written while it is made or afterwards, and none of an import.
+func TestKeyFilter(t *testing.T) {
+	open := func() *Store {
+		c := Default("kv")
+		c.FS = vfs.NewMem()
+		st, err := Open(c)
+		must(t, err)
+		t.Cleanup(func() { must(t, st.Close()) })
+		return st
+	}
+	// create writes 100 new keys in each way that a commit can.
+	create := func(st *Store, name string, position uint64) {
+		b := new(kv.Batch)
+		for i := range 100 {
+			key := fmt.Append(nil, name, position, "/", i)
+			if b.IfAbsent(key); i%2 == 0 {
+				b.Put(key, nil)
+			} else {
+				b.Add(key, 1)
+			}
+		}
+		if position%7 == 0 {
+			b.DeleteRange([]byte("x"), []byte("y"))
+		}
+		_, err := st.Apply(t.Context(), kv.Control, b, position)
+		must(t, err)
+	}
+	check := func(st *Store, name string, last uint64) {
+		t.Helper()
+		for n := range 100 * last {
+			if _, err := st.Get(t.Context(), kv.Control, fmt.Append(nil, name, n/100+1, "/", n%100)); err != nil {
+				t.Fatalf("%s, key %d: %v", name, n, err)
+			}
+		}
+	}
+	st, other := open(), open()
+	const commits = 50
+	for position := range uint64(commits) {
+		create(st, "own", position+1)
+	}
+	rows := &st.shards[kv.Control].rows
+	for !rows.filter.Load().ready.Load() {
+		time.Sleep(time.Millisecond)
+	}
+	create(st, "own", commits+1)
+	check(st, "own", commits+1)
+	before := rows.absent.Load()
+	for n := range 1000 {
+		if _, err := st.Get(t.Context(), kv.Control, fmt.Append(nil, "absent", n)); !errors.Is(err, kv.ErrNotFound) {
+			t.Fatal(err)
+		}
+	}
+	if passed := rows.absent.Load() - before; passed > 10 {
+		t.Errorf("%d of 1000 reads of absent keys got to Pebble", passed)
+	}
+
+	for position := range uint64(2 * commits) {
+		create(other, "other", position+1)
+	}
+	var exported [][2]string
+	must(t, other.Export(kv.Control, func(uint64) error { return nil }, func(key, value []byte) error {
+		exported = append(exported, [2]string{string(key), string(value)})
+		return nil
+	}))
+	must(t, st.Import(t.Context(), kv.Control, 2*commits, func() (key, value []byte, err error) {
+		if len(exported) == 0 {
+			return nil, nil, io.EOF
+		}
+		row := exported[0]
+		exported = exported[1:]
+		return []byte(row[0]), []byte(row[1]), nil
+	}))
+	check(st, "other", 2*commits)
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
