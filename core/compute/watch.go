@@ -2,7 +2,6 @@ package compute
 
 import (
 	"context"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -21,7 +20,7 @@ func (s *Service) follow(ctx context.Context, prefix string, f func(context.Cont
 
 func touches(ev kv.Event, prefix string) bool {
 	for _, p := range ev.Puts {
-		if strings.HasPrefix(string(p.Key), prefix) {
+		if len(p.Key) >= len(prefix) && string(p.Key[:len(prefix)]) == prefix { // copies nothing
 			return true
 		}
 	}

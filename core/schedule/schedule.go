@@ -65,37 +65,41 @@ func (r *Refusal) Error() string {
 	return strings.Join(reasons, ", ")
 }
 
-// filters rule hosts out, in the order of how telling their reason is.
-var filters = [...]struct {
-	because string
-	fits    func(h *Host, r *Request) bool
-}{
-	{"another zone", func(h *Host, r *Request) bool { return r.Zone == "" || slices.Contains(h.Zones, r.Zone) }},
-	{"another architecture", func(h *Host, r *Request) bool { return h.Architecture == r.Architecture }},
-	{"not up", func(h *Host, _ *Request) bool { return h.Up }},
-	{"cordoned or draining", func(h *Host, r *Request) bool { return !h.Cordoned && (r.Leaving == "" || h.ID != r.Leaving) }},
-	{"not answering", func(h *Host, r *Request) bool { return r.Leaving == "" || !h.Silent }},
-	{"another hypervisor", func(h *Host, r *Request) bool { return r.Hypervisor == "" || h.Hypervisor == r.Hypervisor }},
-	{"in use by the placement group", func(h *Host, r *Request) bool { return !slices.Contains(r.Apart, h.ID) }},
-	{"too few free vCPUs", func(h *Host, r *Request) bool { return h.UsedVCPUs+r.VCPUs <= h.VCPUs }},
-	{"too little free memory", func(h *Host, r *Request) bool { return h.UsedMiB+r.MemoryMiB <= h.MemoryMiB }},
+// unfit returns the most telling reason why a host cannot take an instance; "" if it can.
+func (h *Host) unfit(r *Request) string {
+	switch {
+	case r.Zone != "" && !slices.Contains(h.Zones, r.Zone):
+		return "another zone"
+	case h.Architecture != r.Architecture:
+		return "another architecture"
+	case !h.Up:
+		return "not up"
+	case h.Cordoned || r.Leaving != "" && h.ID == r.Leaving:
+		return "cordoned or draining"
+	case r.Leaving != "" && h.Silent:
+		return "not answering"
+	case r.Hypervisor != "" && h.Hypervisor != r.Hypervisor:
+		return "another hypervisor"
+	case slices.Contains(r.Apart, h.ID):
+		return "in use by the placement group"
+	case h.UsedVCPUs+r.VCPUs > h.VCPUs:
+		return "too few free vCPUs"
+	case h.UsedMiB+r.MemoryMiB > h.MemoryMiB:
+		return "too little free memory"
+	}
+	return ""
 }
 
 // Pick returns the place of the best host for r, or a *Refusal. Of the hosts that fit, the one with the largest share left of
 // what is scarcest on it wins, which spreads instances; equals are told apart by id, so that the choice is the same everywhere.
 // Before that count, in this order: that a host answers, Near, and Prefer.
 func Pick(hosts []Host, r Request) (int, error) {
-	refusal := &Refusal{Hosts: len(hosts), Because: map[string]int{}}
 	best := -1
 	var bestLeft float64
-host:
 	for i := range hosts {
 		h := &hosts[i]
-		for _, f := range filters {
-			if !f.fits(h, &r) {
-				refusal.Because[f.because]++
-				continue host
-			}
+		if h.unfit(&r) != "" {
+			continue
 		}
 		left := min(share(h.VCPUs-h.UsedVCPUs-r.VCPUs, h.VCPUs), share(h.MemoryMiB-h.UsedMiB-r.MemoryMiB, h.MemoryMiB))
 		switch { // a share is at most 1
@@ -110,10 +114,14 @@ host:
 			best, bestLeft = i, left
 		}
 	}
-	if best < 0 {
-		return 0, refusal
+	if best >= 0 {
+		return best, nil
 	}
-	return best, nil
+	refusal := &Refusal{Hosts: len(hosts), Because: map[string]int{}}
+	for i := range hosts {
+		refusal.Because[hosts[i].unfit(&r)]++
+	}
+	return 0, refusal
 }
 
 // Take notes that r was given to the host.
