@@ -27,6 +27,8 @@ type link struct {
 	cancel      context.CancelFunc
 	down        atomic.Bool
 	answered    atomic.Bool   // a call since the last ping, which spares the next one
+	used        atomic.Bool   // a call was begun since the last look
+	wake        chan struct{} // tells that used was set
 	dials       chan struct{} // has a value for each dial
 	freed       chan *Conn    // passes a connection to a caller that waits
 
@@ -36,7 +38,10 @@ type link struct {
 }
 
 func (n *Node) newLink(id, address string) *link {
-	l := &link{n: n, id: id, address: address, all: make(map[*Conn]bool), dials: make(chan struct{}, maxDials), freed: make(chan *Conn)}
+	l := &link{
+		n: n, id: id, address: address, all: make(map[*Conn]bool),
+		wake: make(chan struct{}, 1), dials: make(chan struct{}, maxDials), freed: make(chan *Conn),
+	}
 	l.life, l.cancel = context.WithCancel(n.life)
 	n.tasks.Go(l.watch)
 	return l
@@ -46,6 +51,13 @@ func (n *Node) newLink(id, address string) *link {
 func (l *link) watch() {
 	defer l.closeAll()
 	for {
+		pings := (*l.n.pings.Load())[l.id]
+		if pings == WhileUsed && !l.down.Load() && !l.inUse() {
+			if !l.rest() {
+				return
+			}
+			continue
+		}
 		err := l.ping()
 		pause := l.n.cfg.Timeout / 8
 		switch was := l.down.Swap(err != nil); {
@@ -61,9 +73,43 @@ func (l *link) watch() {
 		if err != nil {
 			l.closeAll()
 			pause /= 2
+		} else if pings == Rarely {
+			pause *= 4
 		}
 		if !Sleep(l.life, UntilTick(pause)) {
 			return
+		}
+	}
+}
+
+// inUse reports whether a call is running, or was begun since the last look.
+func (l *link) inUse() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.used.Swap(false) || len(l.all) > len(l.idle)
+}
+
+// rest waits for the next call, and returns false if the link ends. Without pings nobody would notice that a connection has
+// broken, so it closes those that stay unused.
+func (l *link) rest() bool {
+	for stale := time.After(l.n.cfg.Timeout); ; {
+		select {
+		case <-stale:
+			l.closeIdle()
+		case <-l.wake:
+			return true
+		case <-l.life.Done():
+			return false
+		}
+	}
+}
+
+// markUsed ends a rest.
+func (l *link) markUsed() {
+	if !l.used.Swap(true) {
+		select {
+		case l.wake <- struct{}{}:
+		default:
 		}
 	}
 }

@@ -41,7 +41,19 @@ const (
 	Folder  Method = 9  // the console and saved memory of an instance that moves
 	Copy    Method = 10 // the copy of a volume
 	Migrate Method = 11 // a running machine
-	methods        = 12
+	Records Method = 12 // the store, for a member without a replica
+	Command Method = 13 // a command for the cluster, from such a member
+	methods        = 14
+)
+
+// Pings says how closely a node watches a member.
+type Pings uint8
+
+// The kinds of watching.
+const (
+	Often     Pings = iota // eight times in Config.Timeout
+	Rarely                 // twice in that time
+	WhileUsed              // often, but only while there are calls or the member does not answer
 )
 
 // Limits for connections that have not proved to be of a member.
@@ -81,6 +93,7 @@ type Node struct {
 	identity  *identity
 	handlers  [methods]atomic.Pointer[Handler]
 	removed   atomic.Pointer[[]string]
+	pings     atomic.Pointer[map[string]Pings]
 	expelled  atomic.Bool
 	strangers atomic.Int32
 	buffers   sync.Pool
@@ -110,6 +123,7 @@ func New(cfg Config) (*Node, error) {
 	}
 	n := &Node{cfg: cfg, identity: id, links: make(map[string]*link)}
 	n.removed.Store(new([]string))
+	n.SetPings(nil)
 	n.life, n.cancel = context.WithCancel(context.Background())
 	n.Handle(ping, func(context.Context, *Conn, []byte) ([]byte, error) { return nil, nil })
 	if cfg.Listener != nil {
@@ -152,6 +166,9 @@ func (n *Node) SetMembers(addresses map[string]string, removed []string) {
 	}
 }
 
+// SetPings says which members are not pinged often. It must come before SetMembers adds them, and keeps the map.
+func (n *Node) SetPings(by map[string]Pings) { n.pings.Store(&by) }
+
 func (n *Node) link(id string) *link {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -180,6 +197,7 @@ func (n *Node) Open(ctx context.Context, id string, m Method, request []byte) (*
 	if l == nil || l.down.Load() {
 		return nil, fmt.Errorf("%w: %s", ErrUnreachable, id)
 	}
+	l.markUsed()
 	return l.open(ctx, m, request)
 }
 
