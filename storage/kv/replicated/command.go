@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -28,9 +29,12 @@ type command struct {
 }
 
 func (c command) encode() []byte {
-	b := c.batch
-	m := make(peer.Message, 0, 48+b.Len()+12*(len(b.Conds)+len(b.Ops)))
-	m = m.Uint(c.format, c.id[0], c.id[1], c.term, uint64(len(b.Conds)))
+	return AppendBatch(make(peer.Message, 0, 48).Uint(c.format, c.id[0], c.id[1], c.term), c.batch)
+}
+
+// AppendBatch appends a batch as log entries have it.
+func AppendBatch(m peer.Message, b *kv.Batch) peer.Message {
+	m = slices.Grow(m, 8+b.Len()+12*(len(b.Conds)+len(b.Ops))).Uint(uint64(len(b.Conds)))
 	for _, c := range b.Conds {
 		m = m.Uint(uint64(c.Kind), uint64(c.Revision), uint64(c.Limit)).Bytes(c.Key).Bytes(c.Value)
 	}
@@ -59,6 +63,12 @@ func decodeCommand(e *raft.Log) (command, error) {
 	if format == commandDigest {
 		return c, d.Err
 	}
+	c.batch = DecodeBatch(&d)
+	return c, d.Err
+}
+
+// DecodeBatch reads what AppendBatch has appended. The batch shares the memory of the message.
+func DecodeBatch(d *peer.Decoder) *kv.Batch {
 	conds := make([]kv.Cond, d.Len())
 	for i := range conds {
 		conds[i] = kv.Cond{Kind: kv.CondKind(d.Uint()), Revision: kv.Index(d.Uint()), Limit: int64(d.Uint()), Key: d.Bytes(), Value: d.Bytes()}
@@ -67,6 +77,5 @@ func decodeCommand(e *raft.Log) (command, error) {
 	for i := range ops {
 		ops[i] = kv.Op{Kind: kv.OpKind(d.Uint()), Delta: int64(d.Uint()), Key: d.Bytes(), Value: d.Bytes()}
 	}
-	c.batch = kv.BatchOf(conds, ops)
-	return c, d.Err
+	return kv.BatchOf(conds, ops)
 }

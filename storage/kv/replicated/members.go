@@ -171,6 +171,12 @@ func (st *Store) Status() []ShardStatus {
 	return all
 }
 
+// Leader returns the member that this one takes for the leader of a shard; "" if there is none.
+func (st *Store) Leader(s kv.Shard) string { return st.groups[s].leader() }
+
+// Index returns the last commit of a shard that this member has applied.
+func (st *Store) Index(s kv.Shard) kv.Index { return st.cfg.State.Index(s) }
+
 // Leads reports whether this member takes itself for the leader of a shard. After a CatchUp that was true a moment ago.
 func (st *Store) Leads(s kv.Shard) bool {
 	l := st.groups[s].leading.Load()

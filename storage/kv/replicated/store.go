@@ -1,5 +1,5 @@
-// Package replicated implements the store with one Raft group per shard (hashicorp/raft). Every member has a replica of
-// every shard; some of them vote.
+// Package replicated implements the store with one Raft group per shard (hashicorp/raft). Each of its members has a replica
+// of every shard; some of them vote.
 //
 // # Guarantees
 //

@@ -1,0 +1,172 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// Serve lets other members use a replica. If a read waits longer than patience for a majority, its caller tries another server.
+func Serve(node *peer.Node, store *replicated.Store, patience time.Duration) {
+	node.Handle(peer.Records, server{store, patience}.serve)
+}
+
+type server struct {
+	store    *replicated.Store
+	patience time.Duration
+}
+
+// serve returns an error only if it has changed nothing.
+func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+	d := &peer.Decoder{Rest: request}
+	op, s := d.Uint(), d.Uint()
+	if d.Err != nil || s >= uint64(sv.store.Shards()) {
+		return orFailure(nil, errors.Join(kv.ErrNoShard, d.Err)), nil
+	}
+	switch s := kv.Shard(s); op {
+	case opCommit:
+		if b := replicated.DecodeBatch(d); d.Err == nil {
+			return orFailure(sv.commit(ctx, s, b)), nil
+		}
+	case opGet:
+		ctx, cancel := context.WithTimeout(ctx, sv.patience)
+		defer cancel()
+		v, err := sv.store.Get(ctx, s, d.Bytes())
+		return encodeValue(v, unable(err)), d.Err
+	case opIndex:
+		err := sv.catchUp(ctx, s)
+		return orFailure(success().Uint(uint64(sv.store.Index(s))), err), nil
+	case opView:
+		return sv.view(ctx, c, s)
+	case opEvents:
+		if after, wait := kv.Index(d.Uint()), time.Duration(d.Uint())*time.Millisecond; d.Err == nil {
+			return orFailure(sv.events(ctx, s, after, min(wait, time.Minute))), nil
+		}
+	}
+	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
+}
+
+// unable turns the errors that are about this member into errTryAnother.
+func unable(err error) error {
+	for _, e := range []error{kv.ErrUnavailable, kv.ErrClosed, kv.ErrFailed, context.Canceled, context.DeadlineExceeded} {
+		if errors.Is(err, e) {
+			return fmt.Errorf("%w: %w", errTryAnother, err)
+		}
+	}
+	return err
+}
+
+func (sv server) catchUp(ctx context.Context, s kv.Shard) error {
+	ctx, cancel := context.WithTimeout(ctx, sv.patience)
+	defer cancel()
+	return unable(sv.store.CatchUp(ctx, s))
+}
+
+func (sv server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Message, error) {
+	if sv.store.Leader(s) == "" { // Commit would wait for one until the caller has given up
+		return nil, unable(kv.ErrUnavailable)
+	}
+	res, err := sv.store.Commit(ctx, s, b)
+	if failed, ok := errors.AsType[*kv.ConditionError](err); ok {
+		return success().Uint(0, uint64(failed.Cond)), nil
+	}
+	return success().Uint(uint64(res.Index), 0), unable(err) // ErrUnknownOutcome has the first status, whatever its cause
+}
+
+// events returns the events after an index, and waits for the first one. Without a time to wait it only checks the index.
+func (sv server) events(ctx context.Context, s kv.Shard, after kv.Index, wait time.Duration) (peer.Message, error) {
+	if after > sv.store.Index(s) { // the caller has it from another server
+		if err := sv.catchUp(ctx, s); err != nil {
+			return nil, err
+		}
+	}
+	w, err := sv.store.Watch(ctx, s, after)
+	if err != nil {
+		return nil, unable(err)
+	}
+	defer w.Close()
+	waiting, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	var events []kv.Event
+	size := 0
+	for wait > 0 && (size == 0 || after < sv.store.Index(s) && size < pageLen) {
+		var e kv.Event
+		if e, err = w.Next(waiting); err != nil {
+			break
+		}
+		events, size, after = append(events, e), size+eventLen(e), e.Index
+	}
+	if size > 0 {
+		err = nil
+	} else if errors.Is(err, context.DeadlineExceeded) {
+		err = sv.catchUp(ctx, s) // a member that is cut off sees no events either
+	} else {
+		err = unable(err)
+	}
+	m := slices.Grow(success().Bytes([]byte(sv.store.Leader(kv.Control))), size)
+	for _, e := range events {
+		m = appendEvent(m, e)
+	}
+	return m, err
+}
+
+// view answers the reads of a view until its caller ends it or is gone.
+func (sv server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, sv.patience)
+	v, err := sv.store.View(ctx, s)
+	if cancel(); err != nil {
+		return orFailure(nil, unable(err)), nil
+	}
+	defer v.Close()
+	for answer := success().Uint(uint64(v.Index())); ; {
+		if err := c.Send(answer); err != nil {
+			return nil, err
+		}
+		frame, err := c.Receive(nil)
+		if err != nil || len(frame) == 0 {
+			return nil, err
+		}
+		d := &peer.Decoder{Rest: frame}
+		switch op := d.Uint(); op {
+		case opGet:
+			answer = encodeValue(v.Get(d.Bytes()))
+		case opScan:
+			answer = orFailure(page(v, decodeScan(d)))
+		default:
+			return nil, fmt.Errorf("operation %d on a view is not known", op)
+		}
+		if d.Err != nil {
+			return nil, d.Err
+		}
+	}
+}
+
+func page(v kv.View, s scan) (peer.Message, error) {
+	it := v.Scan(s.ScanOptions)
+	var ok bool
+	move := it.Next
+	switch {
+	case s.backward && len(s.from) > 0:
+		ok, move = it.SeekLT(s.from), it.Prev
+	case s.backward:
+		ok, move = it.Last(), it.Prev
+	case len(s.from) > 0:
+		ok = it.SeekGE(s.from)
+	default:
+		ok = it.First()
+	}
+	m := success()
+	for rows := uint64(0); ok && rows < s.rows && len(m) < pageLen; rows, ok = rows+1, move() {
+		m = m.Bytes(it.Key()).Uint(uint64(it.Revision())).Bytes(it.Value())
+	}
+	if !ok {
+		m = m.Bytes(nil)
+	}
+	return m, it.Close()
+}

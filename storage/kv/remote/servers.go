@@ -1,0 +1,90 @@
+package remote
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// avoidFor is how long a server that has failed a call is not chosen for being the leader.
+const avoidFor = 5 * time.Second
+
+// servers chooses the member that gets all calls. The leader of the control shard is best, because it need not ask another.
+type servers struct {
+	node *peer.Node
+
+	mu      sync.Mutex
+	ids     []string
+	chosen  string
+	choice  context.Context // done when another one is chosen
+	end     context.CancelFunc
+	avoided map[string]time.Time // when they failed
+}
+
+func (s *servers) set(ids []string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ids = slices.Clone(ids); !slices.Contains(ids, s.chosen) {
+		s.next()
+	}
+}
+
+// current returns "" if there is no server.
+func (s *servers) current() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.chosen
+}
+
+// afterChange calls f when id is no longer chosen, unless stop is called before.
+func (s *servers) afterChange(id string, f func()) (stop func() bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if id != s.chosen {
+		f()
+	}
+	if s.choice == nil {
+		s.choice, s.end = context.WithCancel(context.Background())
+	}
+	return context.AfterFunc(s.choice, f)
+}
+
+// avoid chooses another server than one that has failed.
+func (s *servers) avoid(id string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.avoided == nil {
+		s.avoided = make(map[string]time.Time)
+	}
+	if s.avoided[id] = time.Now(); id == s.chosen {
+		s.next()
+	}
+}
+
+// prefer chooses the leader if it answers.
+func (s *servers) prefer(leader string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if slices.Contains(s.ids, leader) && s.node.Up(leader) && time.Since(s.avoided[leader]) > avoidFor {
+		s.choose(leader)
+	}
+}
+
+// next chooses the next server that answers, or else just the next one.
+func (s *servers) next() {
+	after := slices.Index(s.ids, s.chosen) + 1
+	if order := slices.Concat(s.ids[after:], s.ids[:after]); len(order) > 0 {
+		s.choose(order[max(0, slices.IndexFunc(order, s.node.Up))])
+	}
+}
+
+func (s *servers) choose(id string) {
+	if id != s.chosen && s.choice != nil {
+		s.end()
+		s.choice = nil
+	}
+	s.chosen = id
+}

@@ -1,0 +1,180 @@
+// Package remote implements the store for a member that has no replica. It passes each read and commit to a member that has
+// one, which calls [Serve].
+//
+// # Guarantees
+//
+// It has the guarantees of package kv. In particular:
+//
+//   - A commit is sent again only when it is known to have failed. If its server is lost meanwhile, the outcome is unknown.
+//   - Reads and watches go on with another server when one is lost or has no majority. A view ends with its server.
+//   - Watchers share the events that they fetch. While commits follow each other closely, those of other members arrive up to
+//     50 ms late.
+//
+// # Dependencies
+//
+// The package does not know which members have replicas until [Store.SetServers] says so.
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// retryPause is the time between two attempts to reach a server.
+const retryPause = 50 * time.Millisecond
+
+// Config configures a Store. The caller closes Node after the store.
+type Config struct {
+	Node    *peer.Node
+	Shards  int           // of the servers
+	Timeout time.Duration // how long a read or a commit looks for a server that has a majority
+}
+
+// Store implements kv.Store.
+type Store struct {
+	cfg     Config
+	servers servers
+	feeds   []*feed // by shard
+
+	commits, conflicts atomic.Uint64
+	views, watchers    atomic.Int64
+
+	life context.Context
+	end  context.CancelFunc
+}
+
+var _ kv.Store = (*Store)(nil)
+
+// Open returns a store. It makes no call yet.
+func Open(cfg Config) *Store {
+	st := &Store{cfg: cfg, servers: servers{node: cfg.Node}}
+	st.life, st.end = context.WithCancel(context.Background())
+	for s := range kv.Shard(cfg.Shards) {
+		st.feeds = append(st.feeds, newFeed(st, s))
+	}
+	return st
+}
+
+// SetServers says which members have replicas.
+func (st *Store) SetServers(ids []string) { st.servers.set(ids) }
+
+// check returns an error if a call must not begin.
+func (st *Store) check(ctx context.Context, s kv.Shard) error {
+	switch {
+	case st.life.Err() != nil:
+		return kv.ErrClosed
+	case int(s) >= st.cfg.Shards:
+		return fmt.Errorf("%w: %d of %d", kv.ErrNoShard, s, st.cfg.Shards)
+	}
+	return ctx.Err()
+}
+
+// retry calls f with one server after the other, until it returns anything but errTryAnother.
+func (st *Store) retry(ctx context.Context, s kv.Shard, f func(ctx context.Context, server string) error) error {
+	if err := st.check(ctx, s); err != nil {
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, st.cfg.Timeout)
+	defer cancel()
+	defer context.AfterFunc(st.life, cancel)()
+	for {
+		server := st.servers.current()
+		err := f(limited, server)
+		again := errors.Is(err, errTryAnother)
+		if errors.Is(err, errAbandoned) {
+			continue
+		}
+		if (again || errors.Is(err, kv.ErrUnknownOutcome)) && !errors.Is(limited.Err(), context.Canceled) {
+			st.servers.avoid(server)
+		}
+		if !again {
+			return err
+		}
+		if !peer.Sleep(limited, retryPause) {
+			if ended := st.check(ctx, s); ended != nil {
+				return ended
+			}
+			return fmt.Errorf("%w: shard %d: %v", kv.ErrUnavailable, s, err)
+		}
+	}
+}
+
+// read makes a call that changes nothing, and returns a decoder for the answer.
+func (st *Store) read(ctx context.Context, s kv.Shard, request []byte) (d *peer.Decoder, err error) {
+	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
+		d, err = decodeAnswer(st.cfg.Node.Call(ctx, server, peer.Records, request))
+		return err
+	})
+	return d, err
+}
+
+// Commit implements kv.Store.
+func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Result, err error) {
+	if err := kv.CheckCommit(ctx, b); err != nil {
+		return res, err
+	}
+	m := replicated.AppendBatch(request(opCommit, s), b)
+	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
+		answer, err := st.cfg.Node.Call(ctx, server, peer.Records, m)
+		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && !refused && !errors.Is(err, peer.ErrUnreachable) {
+			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, err)
+		}
+		d, err := decodeAnswer(answer, err)
+		if err != nil {
+			return err
+		}
+		index, cond := kv.Index(d.Uint()), d.Uint()
+		switch {
+		case d.Err != nil || index == 0 && cond >= uint64(len(b.Conds)):
+			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, peer.ErrMalformed)
+		case index == 0:
+			st.conflicts.Add(1)
+			return &kv.ConditionError{Cond: int(cond), Kind: b.Conds[cond].Kind, Key: b.Conds[cond].Key}
+		}
+		res.Index = index
+		st.commits.Add(1)
+		st.feeds[s].expect(index)
+		return nil
+	})
+	return res, err
+}
+
+// Get implements kv.Store.
+func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
+	return decodeValue(st.read(ctx, s, request(opGet, s).Bytes(key)))
+}
+
+// Index returns an index that includes every commit of a shard before the call. Watchers get the events up to it without delay.
+func (st *Store) Index(ctx context.Context, s kv.Shard) (kv.Index, error) {
+	d, err := st.read(ctx, s, request(opIndex, s))
+	if err != nil {
+		return 0, err
+	}
+	index := kv.Index(d.Uint())
+	st.feeds[s].expect(index)
+	return index, d.Err
+}
+
+// Shards implements kv.Store.
+func (st *Store) Shards() int { return st.cfg.Shards }
+
+// Usage implements kv.Store. It counts the calls of this member.
+func (st *Store) Usage() kv.Usage {
+	if st.life.Err() != nil {
+		return kv.Usage{}
+	}
+	return kv.Usage{Commits: st.commits.Load(), Conflicts: st.conflicts.Load(), Views: int(st.views.Load()), Watchers: int(st.watchers.Load())}
+}
+
+// Close implements kv.Store.
+func (st *Store) Close() error {
+	st.end()
+	return nil
+}

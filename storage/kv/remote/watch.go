@@ -1,0 +1,190 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+const (
+	// gather is the time between two calls for events. So a busy shard costs its server few calls, whatever its rate.
+	gather = 50 * time.Millisecond
+	// keptAnswers is the number of answers that a feed keeps for watchers that are slower than others.
+	keptAnswers = 16
+)
+
+// feed lets the watchers of a shard share their calls. The one that has the turn fetches the next events for all.
+type feed struct {
+	st       *Store
+	shard    kv.Shard
+	turn     chan struct{}
+	expected atomic.Uint64 // somebody waits for the events up to this index
+	hurry    chan struct{} // tells that expected has grown
+	fetched  time.Time     // guarded by turn
+
+	mu      sync.Mutex
+	answers [][]kv.Event  // none is empty, and there is no gap between them
+	grown   chan struct{} // closed and replaced when an answer is added
+}
+
+func newFeed(st *Store, s kv.Shard) *feed {
+	return &feed{st: st, shard: s, turn: make(chan struct{}, 1), hurry: make(chan struct{}, 1), grown: make(chan struct{})}
+}
+
+func (f *feed) expect(index kv.Index) {
+	for have := f.expected.Load(); have < uint64(index) && !f.expected.CompareAndSwap(have, uint64(index)); {
+		have = f.expected.Load()
+	}
+	select {
+	case f.hurry <- struct{}{}:
+	default:
+	}
+}
+
+// call returns the events after an index that come within a time.
+func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (events []kv.Event, err error) {
+	m := request(opEvents, f.shard).Uint(uint64(after), uint64(wait.Milliseconds()))
+	err = f.st.retry(ctx, f.shard, func(ctx context.Context, server string) error {
+		calling, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer f.st.servers.afterChange(server, cancel)() // it may be cut off from the others
+		d, err := decodeAnswer(f.st.cfg.Node.Call(calling, server, peer.Records, m))
+		if err != nil && calling.Err() != nil && ctx.Err() == nil {
+			return errAbandoned
+		} else if err != nil {
+			return err
+		}
+		f.st.servers.prefer(string(d.Bytes()))
+		for len(d.Rest) > 0 {
+			events = append(events, decodeEvent(d))
+		}
+		return d.Err
+	})
+	return events, err
+}
+
+// lookup returns events that follow an index, if the feed has any. Otherwise it reports whether it has dropped them.
+func (f *feed) lookup(after kv.Index) (events []kv.Event, dropped bool, grown <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, a := range f.answers {
+		if after+1 < a[0].Index {
+			return nil, true, f.grown
+		}
+		if after < a[len(a)-1].Index {
+			return a[after+1-a[0].Index:], false, f.grown
+		}
+	}
+	return nil, false, f.grown
+}
+
+func (f *feed) add(events []kv.Event) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if n := len(f.answers); n > 0 && f.answers[n-1][len(f.answers[n-1])-1].Index+1 != events[0].Index {
+		f.answers = nil
+	}
+	if f.answers = append(f.answers, events); len(f.answers) > keptAnswers {
+		f.answers[0], f.answers = nil, f.answers[1:]
+	}
+	close(f.grown)
+	f.grown = make(chan struct{})
+}
+
+// next returns events that follow an index. It may return none.
+func (f *feed) next(ctx context.Context, after kv.Index) ([]kv.Event, error) {
+	events, dropped, grown := f.lookup(after)
+	switch {
+	case dropped:
+		return f.call(ctx, after, f.st.cfg.Timeout/2)
+	case len(events) > 0:
+		return events, nil
+	}
+	select {
+	case f.turn <- struct{}{}:
+		defer func() { <-f.turn }()
+	case <-grown:
+		return nil, nil
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if events, dropped, _ := f.lookup(after); dropped || len(events) > 0 {
+		return events, nil
+	}
+	f.pause(ctx, after)
+	events, err := f.call(ctx, after, f.st.cfg.Timeout/2)
+	if err == nil && len(events) > 0 {
+		f.fetched = time.Now()
+		f.add(events)
+	}
+	return events, err
+}
+
+// pause lets events gather, unless somebody waits for them.
+func (f *feed) pause(ctx context.Context, after kv.Index) {
+	t := time.NewTimer(gather - time.Since(f.fetched))
+	defer t.Stop()
+	for f.expected.Load() <= uint64(after) {
+		select {
+		case <-f.hurry:
+		case <-t.C:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Watch implements kv.Store.
+func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watcher, error) {
+	if err := st.check(ctx, s); err != nil {
+		return nil, err
+	}
+	if _, err := st.feeds[s].call(ctx, from, 0); err != nil {
+		return nil, err
+	}
+	w := &watcher{feed: st.feeds[s], at: from}
+	life, cancel := context.WithCancel(st.life)
+	st.watchers.Add(1)
+	w.life, w.close = life, sync.OnceFunc(func() { cancel(); st.watchers.Add(-1) })
+	return w, nil
+}
+
+type watcher struct {
+	feed    *feed
+	at      kv.Index // of the last event that was returned
+	pending []kv.Event
+	life    context.Context
+	close   func()
+}
+
+// Next outlasts a time without a server, as the watcher of a replica does.
+func (w *watcher) Next(ctx context.Context) (e kv.Event, err error) {
+	if len(w.pending) == 0 {
+		waiting, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(w.life, cancel)()
+		for len(w.pending) == 0 && waiting.Err() == nil && (err == nil || errors.Is(err, kv.ErrUnavailable)) {
+			w.pending, err = w.feed.next(waiting, w.at)
+		}
+	}
+	switch {
+	case w.life.Err() != nil:
+		return e, kv.ErrClosed
+	case ctx.Err() != nil:
+		return e, ctx.Err()
+	case err != nil:
+		w.pending = nil
+		return e, err
+	}
+	e, w.pending = w.pending[0], w.pending[1:]
+	w.at = e.Index
+	return e, nil
+}
+
+func (w *watcher) Close() { w.close() }
