@@ -143,10 +143,12 @@ type Agent struct {
 	leased  atomic.Bool // this process has renewed the lease
 	adopted atomic.Bool // the queue may be given work
 
-	rebooted atomic.Bool     // the host was rebooted, and has yet to start machines again
-	life     context.Context // done when the agent closes; for work that several callers wait for
-	stop     context.CancelFunc
-	work     sync.WaitGroup
+	rebooted atomic.Bool // the host was rebooted, and has yet to start machines again
+
+	fencesChecked atomic.Bool     // no instance lacked a fence, and no record of an instance or a volume has changed since
+	life          context.Context // done when the agent closes; for work that several callers wait for
+	stop          context.CancelFunc
+	work          sync.WaitGroup
 }
 
 // Open registers the host, puts the network of the running machines in force, and starts the agent.
@@ -299,7 +301,9 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 		}
 	}
 	for _, p := range ev.Puts {
-		if id, ok := compute.BoundTo(a.cfg.Host, p.Key); ok {
+		if compute.IsInstanceOrVolume(p.Key) {
+			a.fencesChecked.Store(false)
+		} else if id, ok := compute.BoundTo(a.cfg.Host, p.Key); ok {
 			a.queue.addNow(id)
 		} else if id, ok := compute.VolumeWorkOn(a.cfg.Host, p.Key); ok {
 			addVolume(a.queue.addNow, id)
@@ -319,6 +323,7 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 // enqueueAll calls add for the instances of this host, for machines without an instance, and for volumes with
 // work. It leaves out instances that are as desired.
 func (a *Agent) enqueueAll(ctx context.Context, add func(id string)) error {
+	a.fencesChecked.Store(false)
 	bound, err := a.cfg.Compute.Bound(ctx, a.cfg.Host)
 	if err != nil {
 		return err

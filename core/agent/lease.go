@@ -94,14 +94,22 @@ func (a *Agent) checkHost(ctx context.Context) error {
 	if h.State == compute.HostLost || h.Problem != problem {
 		return a.cfg.Compute.SetHostState(ctx, h, problem)
 	}
-	if !a.cfg.Disks || !a.adopted.Load() {
+	return a.checkFences(ctx)
+}
+
+// checkFences enqueues the instances that lack a fence. While no record changes it reads none, because the reads of a
+// compute-only member are work for another one.
+func (a *Agent) checkFences(ctx context.Context) error {
+	if !a.cfg.Disks || !a.adopted.Load() || a.fencesChecked.Swap(true) {
 		return nil
 	}
 	bound, err := a.cfg.Compute.Bound(ctx, a.cfg.Host)
-	if err != nil {
-		return err
+	if err == nil {
+		bound, err = a.cfg.Compute.NeedFence(ctx, slices.DeleteFunc(bound, func(i *compute.Instance) bool { return i.Fenced || i.State != compute.Running })...)
 	}
-	bound, err = a.cfg.Compute.NeedFence(ctx, slices.DeleteFunc(bound, func(i *compute.Instance) bool { return i.Fenced || i.State != compute.Running })...)
+	if err != nil || len(bound) > 0 {
+		a.fencesChecked.Store(false)
+	}
 	for _, i := range bound { // their volumes got mirrors while they ran
 		a.queue.add(i.ID)
 	}

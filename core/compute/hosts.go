@@ -145,6 +145,11 @@ func (s *Service) Hosts(ctx context.Context) (all []HostUse, err error) {
 // IsHost reports whether a row is the record of a host. Renewals of leases do not write it.
 func IsHost(row []byte) bool { return strings.HasPrefix(string(row), rowHost) }
 
+// IsInstanceOrVolume reports whether a row is the record of an instance or a volume.
+func IsInstanceOrVolume(row []byte) bool {
+	return strings.HasPrefix(string(row), rowInstance) || strings.HasPrefix(string(row), rowVolume)
+}
+
 // Bound returns the instances that are assigned to a host. They are shared and must not be changed.
 func (s *Service) Bound(ctx context.Context, host string) ([]*Instance, error) {
 	all, err := s.assigned(ctx, host)
