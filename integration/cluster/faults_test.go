@@ -173,16 +173,17 @@ func runHistory(t *testing.T, n *nemesis) {
 		image = a.importImage()
 	}
 	h, all := newHistory(t, a), []*member{a, b, c}
+	computeOnly := a.add("--compute-only") // no fault strikes it, but all strike the members that it uses
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	for round := 0; round < *rounds && !t.Failed(); round++ {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
-		for _, m := range slices.Repeat(all, 3) {
+		for _, m := range append(slices.Repeat(all, 3), computeOnly, computeOnly) {
 			c := h.client(m)
 			clients.Go(func() { c.run(ctx, round) })
 		}
-		for _, m := range all {
+		for _, m := range append(slices.Clip(all), computeOnly) {
 			if to := m.target(); *more {
 				clients.Go(func() { h.launch(ctx, to, image, round) })
 			}

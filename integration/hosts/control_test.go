@@ -43,10 +43,29 @@ func noRetry(o *ec2.Options) { o.RetryMaxAttempts = 1 }
 // The control plane over three hosts without guests, through a member that is no host.
 func TestPlaceDrainAndRemove(t *testing.T) {
 	t.Parallel() // beside TestDeaths; both mostly wait
-	r, ctx := newRegion(t, 1, "off"), t.Context()
+	r := newRegion(t, 1, "off")
 	for range 3 {
 		r.add(t, "test")
 	}
+	placeDrainAndRemove(t, r)
+}
+
+// The same with compute-only hosts, through another compute-only member.
+func TestComputeOnlyHosts(t *testing.T) {
+	t.Parallel()
+	r := new(region)
+	t.Cleanup(func() { r.end(t) })
+	r.addStores(t, 1)
+	r.start(t, 1, "off")
+	t.Cleanup(func() { r.clean(t) })
+	for range 3 {
+		r.add(t, "test")
+	}
+	placeDrainAndRemove(t, r)
+}
+
+func placeDrainAndRemove(t *testing.T, r *region) {
+	ctx := t.Context()
 	r.settle(t)
 	table := func(t testing.TB) string { return r.cluster(t, "status") }
 

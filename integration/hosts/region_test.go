@@ -26,6 +26,7 @@ import (
 
 var (
 	lease    = flag.Duration("hosts.lease", 15*time.Second, "--host-lease of the servers")
+	stores   = flag.Int("hosts.stores", 0, "members that have the store and no hypervisor; if there are any, the hosts are compute-only")
 	patience = flag.Duration("hosts.patience", 3*time.Minute, "how long a test waits for one condition")
 )
 
@@ -118,11 +119,12 @@ func eventually(t testing.TB, what string, try func() error) {
 
 // region is a cluster whose members are hosts.
 type region struct {
-	hosts []*host
-	ec2   *ec2.Client // of a member that is alive
-	image string
-	key   ssh.Signer // of the key pair "test"
-	group string     // lets ssh and HTTP in, in the default VPC
+	hosts  []*host
+	stores []*host     // see -hosts.stores
+	ec2    *ec2.Client // of a member that is alive
+	image  string
+	key    ssh.Signer // of the key pair "test"
+	group  string     // lets ssh and HTTP in, in the default VPC
 }
 
 // host is a simulated machine with a server.
@@ -167,40 +169,69 @@ func newRegion(t testing.TB, hosts int, hypervisor string, args ...string) *regi
 }
 
 func (r *region) start(t testing.TB, hosts int, hypervisor string, args ...string) {
+	if len(r.stores) == 0 {
+		r.addStores(t, *stores, args...)
+	}
 	for range hosts {
 		r.add(t, hypervisor, args...)
 	}
 	r.settle(t)
+	r.prepare(t)
+}
+
+// prepare makes what launches need.
+func (r *region) prepare(t testing.TB) {
 	var err error
 	r.image, err = importTiny(r.alive().Server)
 	must(t, err)
 	r.allowSSH(t)
 }
 
-// add starts one more member.
+// addStores starts members that run no instances. The hosts that follow are compute-only.
+func (r *region) addStores(t testing.TB, n int, args ...string) {
+	for range n {
+		r.stores = append(r.stores, r.join(t, "off", args...))
+	}
+}
+
+// add starts one more host.
 func (r *region) add(t testing.TB, hypervisor string, args ...string) *host {
+	if len(r.stores) > 0 {
+		args = append([]string{"--compute-only"}, args...)
+	}
+	h := r.join(t, hypervisor, args...)
+	r.hosts = append(r.hosts, h)
+	r.ec2 = r.alive().client()
+	return h
+}
+
+func (r *region) join(t testing.TB, hypervisor string, args ...string) *host {
+	args = append([]string{"--host-lease", lease.String(), "--election-timeout", "1s"}, args...)
+	if len(r.hosts)+len(r.stores) > 0 {
+		token, err := r.alive().Token()
+		must(t, err)
+		args = append(args, "--join", token)
+	}
+	return r.serve(t, hypervisor, args...)
+}
+
+// serve starts a server on a new machine.
+func (r *region) serve(t testing.TB, hypervisor string, args ...string) *host {
 	n := machines.Add(1)
 	h := &host{region: r, name: fmt.Sprint("host", n), ip: fmt.Sprint("10.99.0.", 10+n)}
 	h.dir = filepath.Join(os.Getenv("HOSTS_TEST_INSIDE"), h.name)
 	h.makeDisk(t)
 	h.powerOn(t)
 	h.syncDisk(t)
-	args = append([]string{"--hypervisor", hypervisor, "--public-addresses", publicPool, "--host-lease", lease.String(), "--election-timeout", "1s"}, args...)
-	if len(r.hosts) > 0 {
-		token, err := r.alive().Token()
-		must(t, err)
-		args = append(args, "--join", token)
-	}
+	args = append([]string{"--hypervisor", hypervisor, "--public-addresses", publicPool}, args...)
 	var err error
 	h.Server, err = harness.New(harness.Options{Dir: h.dir, IP: h.ip, StartWait: *patience, Launcher: h.command().Args, Args: args})
 	must(t, err)
-	r.hosts = append(r.hosts, h)
-	r.ec2 = r.alive().client()
 	return h
 }
 
 func (r *region) end(t testing.TB) {
-	for _, h := range r.hosts {
+	for _, h := range slices.Concat(r.hosts, r.stores) {
 		if t.Failed() {
 			t.Logf("end of the log of %s (%s):\n%s", h.name, h.id, h.LogTail(16<<10))
 		}
@@ -293,7 +324,10 @@ func (h *host) revive(t testing.TB) {
 
 func (h *host) alive() bool { return h.Running() && !h.cut && !h.hung }
 
-func (r *region) alive() *host { return r.hosts[max(0, slices.IndexFunc(r.hosts, (*host).alive))] }
+func (r *region) alive() *host {
+	all := slices.Concat(r.hosts, r.stores)
+	return all[max(0, slices.IndexFunc(all, (*host).alive))]
+}
 
 // cluster runs "aureole cluster" on a member that is alive, again if it fails.
 func (r *region) cluster(t testing.TB, args ...string) (out string) {

@@ -1,51 +1,60 @@
 package hosts_test
 
 import (
+	"bytes"
 	"flag"
 	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+	"golang.org/x/sys/unix"
 )
 
-var instances = flag.Int("hosts.instances", 5000, "how many instances BenchmarkManyInstances launches")
+var (
+	instances = flag.Int("hosts.instances", 5000, "how many instances the benchmarks launch")
+	callers   = flag.Int("hosts.clients", 4, "clients that launch them")
+	single    = flag.String("hosts.single", "", "binary for the single machine of BenchmarkManyInstances, such as an earlier version")
+)
 
-// BenchmarkManyInstances launches instances of the test driver, 20 a call, by 4 clients. All members share this machine, so
-// the processor time of a member says more than the rates. Then it adds a host, and compares what the others use at rest.
+// BenchmarkManyInstances launches instances of the test driver, 20 a call: on a single machine, and on 20
+// compute-only hosts of one or three members that have the store.
+//
+// All share this machine. With "apart", the hosts get only the processor time that the other members and the clients leave, as if
+// they had processors of their own. The rate at which instances begin to run is limited by this machine either way.
 func BenchmarkManyInstances(b *testing.B) {
-	for _, hosts := range []int{1, 3, 20} {
-		b.Run(fmt.Sprint("hosts=", hosts), func(b *testing.B) {
-			r := new(region)
-			b.Cleanup(func() { r.end(b) })
-			flags := []string{"--election-timeout", "5s", "--host-lease", "1m"}
-			r.start(b, hosts, "test", flags...)
-			perMember := func() (seconds float64) {
-				for _, h := range r.hosts[:hosts] {
-					u, err := h.Usage()
-					must(b, err)
-					seconds += u.CPU.Seconds() / float64(hosts)
+	for _, c := range []struct {
+		name          string
+		stores, hosts int
+		apart         bool
+	}{
+		{"single", 0, 1, false},
+		{"stores=1,hosts=20", 1, 20, false}, {"stores=1,hosts=20,apart", 1, 20, true},
+		{"stores=3,hosts=20", 3, 20, false}, {"stores=3,hosts=20,apart", 3, 20, true},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			var r *region
+			if c.stores == 0 {
+				r = singleMachine(b)
+			} else {
+				r = scaleRegion(b, c.stores, c.hosts, "--election-timeout", "2s", "--host-lease", "1m")
+			}
+			r.ec2 = slices.Concat(r.stores, r.hosts)[0].client()
+			for _, h := range r.hosts {
+				if c.apart {
+					h.run(b, "sh", "-c", `for pid in $(pgrep --ns $0 --nslist net); do chrt --all-tasks --idle --pid 0 $pid; done; :`, fmt.Sprint(h.PID()))
 				}
-				return seconds
 			}
-			before, began := perMember(), time.Now()
-			var clients sync.WaitGroup
-			for client := range 4 {
-				clients.Go(func() {
-					for n := client; n < *instances/20; n += 4 {
-						if _, err := r.ec2.RunInstances(b.Context(), r.input(func(in *ec2.RunInstancesInput) {
-							in.MinCount, in.MaxCount = aws.Int32(20), aws.Int32(20)
-							in.Placement = &types.Placement{AvailabilityZone: new("us-east-1" + "abc"[n%3:][:1])}
-						})); err != nil {
-							b.Error(err)
-						}
-					}
-				})
-			}
-			clients.Wait()
+			hosts, stores, began := cpuTime(b, r.hosts), cpuTime(b, r.stores), time.Now()
+			launchMany(b, r)
 			b.ReportMetric(float64(*instances)/time.Since(began).Seconds(), "accepted/s")
 			eventually(b, "all run", func() error {
 				out, err := r.ec2.DescribeInstances(b.Context(), &ec2.DescribeInstancesInput{MaxResults: aws.Int32(5),
@@ -56,19 +65,101 @@ func BenchmarkManyInstances(b *testing.B) {
 				return err
 			})
 			b.ReportMetric(float64(*instances)/time.Since(began).Seconds(), "running/s")
-			b.ReportMetric(perMember()-before, "cpu-s/member")
-			idle := func(unit string) {
-				time.Sleep(3 * time.Second)
-				before := perMember()
-				time.Sleep(10 * time.Second)
-				b.ReportMetric((perMember()-before)*10, unit)
-			}
-			idle("idle-%/member")
-			if hosts > 1 {
-				r.add(b, "test", flags...)
-				r.settle(b)
-				idle("idle-%/member-with-one-more")
+			b.ReportMetric((cpuTime(b, r.hosts) - hosts).Seconds(), "cpu-s/host")
+			b.ReportMetric((cpuTime(b, r.stores) - stores).Seconds(), "cpu-s/store")
+		})
+	}
+}
+
+// BenchmarkOneMoreHost compares what 3 stores and 20 hosts with 5,000 instances use at rest, with and without further hosts.
+// One of those would be lost in the noise, so it takes ten. They are stopped and started in turns.
+func BenchmarkOneMoreHost(b *testing.B) {
+	const hosts, more, turns, span = 20, 10, 4, 10 * time.Second
+	flags := []string{"--election-timeout", "500ms", "--host-lease", "20s"} // the defaults
+	r := scaleRegion(b, 3, hosts, flags...)
+	launchMany(b, r)
+	for turn := range 2 * turns {
+		for range more * (turn % 2) {
+			r.add(b, "test", flags...)
+		}
+		r.settle(b)
+		time.Sleep(span / 2)
+		hosts0, stores0 := cpuTime(b, r.hosts[:hosts]), cpuTime(b, r.stores)
+		time.Sleep(span)
+		percent := func(d time.Duration) float64 { return 100 * d.Seconds() / span.Seconds() }
+		b.Logf("%d hosts: a store takes %.2f %% of a core, a host %.3f %%", len(r.hosts),
+			percent(cpuTime(b, r.stores)-stores0), percent(cpuTime(b, r.hosts[:hosts])-hosts0))
+		for _, h := range r.hosts[hosts:] {
+			h.halt(b)
+			r.cluster(b, "remove", "--force", h.name)
+		}
+		r.hosts = r.hosts[:hosts]
+	}
+}
+
+func singleMachine(b *testing.B) *region {
+	if *single != "" {
+		b.Setenv("AUREOLE_TEST_BINARY", *single)
+	}
+	r := new(region)
+	b.Cleanup(func() { r.end(b) })
+	r.hosts = []*host{r.serve(b, "test")}
+	r.ec2 = r.hosts[0].client()
+	r.prepare(b)
+	return r
+}
+
+func scaleRegion(b *testing.B, stores, hosts int, flags ...string) *region {
+	r := new(region)
+	b.Cleanup(func() { r.end(b) })
+	r.addStores(b, stores, flags...)
+	r.start(b, hosts, "test", flags...)
+	return r
+}
+
+// cpuTime returns the mean processor time of servers so far.
+func cpuTime(b *testing.B, of []*host) (mean time.Duration) {
+	for _, h := range of {
+		var cpu unix.Timespec // this is the clock of clock_getcpuclockid(3)
+		must(b, unix.ClockGettime(int32(^h.PID()<<3|2), &cpu))
+		mean += time.Duration(cpu.Nano()) / time.Duration(len(of))
+	}
+	return mean
+}
+
+// undecoded reads answers without giving them to the SDK, which would take longer for them than the server. It counts their instances.
+type undecoded struct {
+	ec2.HTTPClient
+	instances atomic.Int64
+}
+
+func (u *undecoded) Do(req *http.Request) (*http.Response, error) {
+	resp, err := u.HTTPClient.Do(req)
+	if err != nil || resp.StatusCode != http.StatusOK {
+		return resp, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(resp.Body)
+	u.instances.Add(int64(bytes.Count(body, []byte("<instanceId>"))))
+	return &http.Response{StatusCode: resp.StatusCode, Header: resp.Header, Body: io.NopCloser(strings.NewReader("<RunInstancesResponse/>"))}, err
+}
+
+func launchMany(b *testing.B, r *region) {
+	answers := &undecoded{HTTPClient: r.ec2.Options().HTTPClient}
+	var clients sync.WaitGroup
+	for client := range *callers {
+		clients.Go(func() {
+			for n := client; n < *instances/20; n += *callers {
+				if _, err := r.ec2.RunInstances(b.Context(), r.input(func(in *ec2.RunInstancesInput) {
+					in.MinCount, in.MaxCount = aws.Int32(20), aws.Int32(20)
+					in.Placement = &types.Placement{AvailabilityZone: new("us-east-1" + "abc"[n%3:][:1])}
+				}), func(o *ec2.Options) { o.HTTPClient = answers }); err != nil {
+					b.Error(err)
+				}
 			}
 		})
+	}
+	if clients.Wait(); answers.instances.Load() != int64(*instances) {
+		b.Errorf("the answers have %d instances", answers.instances.Load())
 	}
 }

@@ -61,7 +61,7 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 		r.Invitations = append(r.Invitations, invitation{Hash: hashOf(secret), Expires: time.Now().Add(valid).UTC()})
 		r.Invitations = r.Invitations[max(0, len(r.Invitations)-maxInvitations):]
 		addresses = n.cfg.Self.Address
-		for _, m := range r.Current() {
+		for _, m := range r.Storing() {
 			if m.ID != n.ID() && m.State == Active {
 				addresses += " " + m.Address
 			}
@@ -78,6 +78,17 @@ type application struct {
 	Secret []byte `json:"secret"`
 	Member Member `json:"member"`
 	Region string `json:"region"`
+
+	// ComputeOnly stands for Member, so that a version that would give the machine a replica refuses it.
+	ComputeOnly *Member `json:"computeOnly,omitempty"`
+}
+
+func (a application) encode() []byte {
+	if a.Member.ComputeOnly {
+		a.Member, a.ComputeOnly = Member{}, new(a.Member)
+	}
+	request, _ := json.Marshal(a) // cannot fail
+	return request
 }
 
 // Admission is what a new member must store before it starts.
@@ -89,10 +100,7 @@ type Admission struct {
 
 // Join asks the members of a token to admit this machine, which must be listening at its address.
 func Join(ctx context.Context, t Token, self Member, region string) (a Admission, failure error) {
-	request, err := json.Marshal(application{t.secret, self, region})
-	if err != nil {
-		return a, err
-	}
+	request := application{Secret: t.secret, Member: self, Region: region}.encode()
 	for _, address := range t.Addresses {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		answer, err := peer.CallJoin(ctx, address, t.Authority, request)
@@ -114,8 +122,8 @@ func (n *Node) announce(ctx context.Context) {
 	if m := r.Find(n.ID()); m == nil || m.Address == n.cfg.Self.Address {
 		return
 	}
-	request, _ := json.Marshal(application{Member: n.cfg.Self}) // cannot fail
-	for _, m := range r.Current() {
+	request := application{Member: n.cfg.Self}.encode()
+	for _, m := range r.Storing() {
 		if _, err := n.Call(ctx, m.ID, peer.Join, request); err == nil {
 			return
 		}
@@ -128,6 +136,9 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		return nil, err
 	}
 	m := &a.Member
+	if a.ComputeOnly != nil {
+		*m = *a.ComputeOnly
+	}
 	if m.State = Joining; m.ID == "" || m.Name == "" || max(len(m.ID), len(m.Name), len(m.Address), len(m.Zone)) > maxNameLen {
 		return nil, fmt.Errorf("%w: the id or the name of the machine is empty or too long", ErrRefused)
 	}
@@ -155,7 +166,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	}
 	n.cfg.Logger.Info("member admitted", "member", m.ID, "address", m.Address)
 	answer := Admission{Secret: n.cfg.Secret, Files: n.cfg.Files, Seeds: make(map[string]string)}
-	for _, m := range r.Current() {
+	for _, m := range r.Storing() {
 		answer.Seeds[m.ID] = m.Address
 	}
 	return json.Marshal(answer)

@@ -5,13 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/remote"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -67,16 +70,19 @@ func Listen(store *Store, cfg Config) (*Node, error) {
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	n.store.setCoordinator(false)
 	n.SetMembers(seeds, nil)
-	if n.log, err = n.cfg.OpenLog(false); err != nil {
+	if n.cfg.Self.ComputeOnly {
+		n.startRemote(slices.Sorted(maps.Keys(seeds)))
+	} else if n.log, err = n.cfg.OpenLog(false); err != nil {
 		return err
-	}
-	if err := n.start(); err != nil {
+	} else if err := n.start(); err != nil {
 		return err
 	}
 	n.Handle(peer.Join, n.serveJoin)
 	for told := time.Now(); ; {
 		n.announce(ctx)
 		switch err := n.Check(ctx); {
+		case err == nil && n.cfg.Self.ComputeOnly:
+			return n.followRoster(ctx)
 		case err == nil:
 			n.Refresh()
 			return nil
@@ -99,7 +105,7 @@ func (n *Node) Check(ctx context.Context) error {
 	failures := make([]error, n.store.Shards())
 	var all sync.WaitGroup
 	for s := range failures {
-		all.Go(func() { failures[s] = n.store.Engine().CatchUp(ctx, kv.Shard(s)) })
+		all.Go(func() { _, failures[s] = n.store.latest(ctx, kv.Shard(s)) })
 	}
 	all.Wait()
 	for s, err := range failures {
@@ -149,15 +155,19 @@ func (n *Node) found() (err error) {
 	return nil
 }
 
+// timeout is how long a read or a commit waits for a majority.
+func (n *Node) timeout() time.Duration { return 20 * n.cfg.Election }
+
 func (n *Node) start() error {
 	c := replicated.Default()
 	c.State, c.Log, c.Node, c.Logger = n.store.Store, n.log, n.Node, n.cfg.Logger
-	c.Election, c.Timeout, c.Copied = n.cfg.Election, 20*n.cfg.Election, n.cfg.Copied
+	c.Election, c.Timeout, c.Copied = n.cfg.Election, n.timeout(), n.cfg.Copied
 	engine, err := replicated.Open(c)
 	if err != nil {
 		return err
 	}
 	n.store.engine.Store(engine)
+	remote.Serve(n.Node, engine, 3*n.cfg.Election)
 	n.Refresh()
 	n.tasks.Go(func() {
 		for peer.Sleep(n.life, peer.UntilTick(250*time.Millisecond)) {
@@ -173,12 +183,15 @@ func (n *Node) Roster() *Roster { return n.roster.Load() }
 
 // Refresh adopts the roster in this member's own state, which needs no majority. It is also done several times a second.
 func (n *Node) Refresh() {
+	if n.cfg.Self.ComputeOnly { // see followRoster
+		return
+	}
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
 	if v, err := n.store.Store.Get(n.life, kv.Control, []byte(rosterRow)); err != nil || v.Revision <= n.revision {
 		return // without decoding it
 	}
-	r, v, err := readRoster(n.life, n.store.Store)
+	r, revision, err := readRoster(n.life, n.store.Store)
 	if err != nil || n.store.Alone() {
 		return
 	}
@@ -186,6 +199,11 @@ func (n *Node) Refresh() {
 	if n.store.Sync() != nil {
 		return
 	}
+	n.adopt(r)
+	n.revision = revision
+}
+
+func (n *Node) adopt(r *Roster) {
 	addresses, removed := make(map[string]string), []string(nil)
 	for _, m := range r.Members {
 		if m.State == Removed {
@@ -194,10 +212,14 @@ func (n *Node) Refresh() {
 			addresses[m.ID] = m.Address
 		}
 	}
+	n.SetPings(r.pings(n.cfg.Self))
 	n.SetMembers(addresses, removed)
-	n.store.Engine().SetMembers(r.roles())
+	if e := n.store.Engine(); e != nil {
+		e.SetMembers(r.roles())
+	} else {
+		n.store.remote.Load().SetServers(r.servers())
+	}
 	n.roster.Store(r)
-	n.revision = v.Revision
 }
 
 // Close passes the lead on and leaves the other members.
@@ -205,6 +227,9 @@ func (n *Node) Close() error {
 	if e := n.store.Engine(); e != nil {
 		e.Resign(n.life)
 		_ = e.Close() // first, because handlers wait for it
+	}
+	if r := n.store.remote.Load(); r != nil {
+		_ = r.Close()
 	}
 	n.cancel()
 	n.Node.Close()

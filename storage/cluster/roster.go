@@ -15,9 +15,14 @@ import (
 
 const (
 	rosterRow = "cluster.roster"
+	// computeRow has the compute-only members, and is written only together with rosterRow. A version that does not know them
+	// would give them replicas if it saw them.
+	computeRow = "cluster.compute"
 
-	// MaxMembers is the most members that a cluster may have. Each has a replica of the whole store.
+	// MaxMembers is the most members with a replica of the store that a cluster may have.
 	MaxMembers = 32
+	// MaxComputeOnly is the most members without one.
+	MaxComputeOnly = 200
 )
 
 // ErrRefused means that a change of the members is not possible. Nothing was changed.
@@ -42,10 +47,12 @@ type Member struct {
 	Zone    string `json:"zone,omitempty"`
 	Host    bool   `json:"host,omitempty"` // it runs instances
 	State   State  `json:"state"`
+
+	ComputeOnly bool `json:"computeOnly,omitempty"` // it has no replica of the store and no device
 }
 
-// Roster is the list of members, in the order in which they have joined. It is one row of the control shard, and it is the
-// plan that the leaders of all shards work towards.
+// Roster is the list of members, in the order in which they have joined; compute-only ones come last. It is in the control
+// shard, and it is the plan that the leaders of all shards work towards.
 type Roster struct {
 	Members     []Member     `json:"members"`
 	Invitations []invitation `json:"invitations,omitempty"`
@@ -54,6 +61,16 @@ type Roster struct {
 // Current returns the members that were not removed.
 func (r *Roster) Current() []Member {
 	return slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return m.State == Removed })
+}
+
+// Storing returns the current members that have a replica of the store.
+func (r *Roster) Storing() []Member {
+	return slices.DeleteFunc(r.Current(), func(m Member) bool { return m.ComputeOnly })
+}
+
+// ComputeOnly returns the other current members.
+func (r *Roster) ComputeOnly() []Member {
+	return slices.DeleteFunc(r.Current(), func(m Member) bool { return !m.ComputeOnly })
 }
 
 // Find returns the current member with an id, a name or an address; nil if there is none.
@@ -71,6 +88,9 @@ func (r *Roster) Voters(s kv.Shard) []string { return replicated.Voters(r.roles(
 
 func (r *Roster) roles() (all []replicated.Member) {
 	for _, m := range r.Members {
+		if m.ComputeOnly {
+			continue
+		}
 		role := replicated.Learner
 		switch m.State {
 		case Active:
@@ -90,14 +110,17 @@ func (r *Roster) put(m Member) error {
 		return fmt.Errorf("%w: member %s has the address %s; if that one is lost, remove it first", ErrRefused, other.Name, m.Address)
 	}
 	if have := r.Find(m.ID); have != nil {
+		if have.ComputeOnly != m.ComputeOnly {
+			return fmt.Errorf("%w: this machine was admitted with another role; remove it, and join with an empty folder", ErrRefused)
+		}
 		have.Address, have.Host = m.Address, m.Host
 		return nil
 	}
 	if slices.ContainsFunc(r.Members, func(o Member) bool { return o.ID == m.ID }) {
 		return fmt.Errorf("%w: this member was removed; join again with an empty folder", ErrRefused)
 	}
-	if len(r.Current()) >= MaxMembers {
-		return fmt.Errorf("%w: a cluster has at most %d members", ErrRefused, MaxMembers)
+	if !m.ComputeOnly && len(r.Storing()) >= MaxMembers || m.ComputeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
+		return fmt.Errorf("%w: a cluster has at most %d members that store data, and %d that are compute-only", ErrRefused, MaxMembers, MaxComputeOnly)
 	}
 	for name, n := m.Name, 2; r.Find(m.Name) != nil; n++ {
 		m.Name = fmt.Sprint(name, "-", n)
@@ -112,35 +135,61 @@ func ReadRoster(ctx context.Context, store kv.Store) (*Roster, error) {
 	return r, err
 }
 
-func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Value, error) {
+// readRoster also returns the revision of the roster.
+func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) {
 	r := new(Roster)
-	v, err := store.Get(ctx, kv.Control, []byte(rosterRow))
+	var compute []Member
+	var revision kv.Index
+	v, err := store.View(ctx, kv.Control)
 	if err == nil {
-		err = json.Unmarshal(v.Data, r)
+		read := func(row string, to any) error {
+			value, err := v.Get([]byte(row))
+			if errors.Is(err, kv.ErrNotFound) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			revision = max(revision, value.Revision)
+			return json.Unmarshal(value.Data, to)
+		}
+		err = errors.Join(read(rosterRow, r), read(computeRow, &compute), v.Close())
 	}
-	if err != nil && !errors.Is(err, kv.ErrNotFound) {
-		return nil, v, fmt.Errorf("cluster: read the members: %w", err)
+	if err != nil {
+		return nil, 0, fmt.Errorf("cluster: read the members: %w", err)
 	}
-	return r, v, nil
+	r.Members = append(r.Members, compute...)
+	return r, revision, nil
+}
+
+// rows returns the values of rosterRow and computeRow.
+func (r *Roster) rows() (roster, compute []byte) {
+	only := func(computeOnly bool) []Member {
+		return slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return m.ComputeOnly != computeOnly })
+	}
+	roster, _ = json.Marshal(Roster{Members: only(false), Invitations: r.Invitations}) // cannot fail
+	compute, _ = json.Marshal(only(true))
+	return roster, compute
 }
 
 // ChangeRoster commits a change of the roster. change may be called several times.
 func ChangeRoster(ctx context.Context, store kv.Store, change func(*Roster) error) error {
 	for {
-		r, old, err := readRoster(ctx, store)
-		if err == nil {
-			err = change(r)
-		}
+		r, revision, err := readRoster(ctx, store)
 		if err != nil {
 			return err
 		}
-		text, err := json.Marshal(r)
-		if err != nil || slices.Equal(text, old.Data) {
+		oldRoster, oldCompute := r.rows()
+		if err := change(r); err != nil {
 			return err
 		}
+		roster, compute := r.rows()
+		if slices.Equal(roster, oldRoster) && slices.Equal(compute, oldCompute) {
+			return nil
+		}
 		b := new(kv.Batch)
-		b.IfRevision([]byte(rosterRow), old.Revision)
-		b.Put([]byte(rosterRow), text)
+		b.IfRevision([]byte(rosterRow), revision)
+		b.Put([]byte(rosterRow), roster)
+		b.Put([]byte(computeRow), compute)
 		if _, err := store.Commit(ctx, kv.Control, b); !errors.Is(err, kv.ErrConditionFailed) {
 			return err
 		}

@@ -1,5 +1,5 @@
 // Package cluster makes a server a member of a cluster: it keeps the list of members, admits new ones, and switches the store
-// from the local engine to the replicated one while it serves.
+// from the local engine to the replicated one while it serves. A compute-only member uses the replicas of the others.
 //
 // # Guarantees
 //
@@ -23,6 +23,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/remote"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -33,6 +34,7 @@ type Store struct {
 
 	switching sync.RWMutex // commits to the local engine hold a read lock
 	engine    atomic.Pointer[replicated.Store]
+	remote    atomic.Pointer[remote.Store] // instead of engine on a compute-only member
 
 	mu        sync.Mutex
 	caches    atomic.Pointer[[]*kv.Subscription]
@@ -51,18 +53,29 @@ func NewStore(state *local.Store) *Store {
 	return s
 }
 
-// Engine returns the replicated engine; nil while the server is alone.
+// Engine returns the replicated engine; nil while the server is alone, and on a compute-only member.
 func (s *Store) Engine() *replicated.Store { return s.engine.Load() }
 
+// current returns the engine that is in use.
+func (s *Store) current() kv.Store {
+	if e := s.Engine(); e != nil {
+		return e
+	}
+	if r := s.remote.Load(); r != nil {
+		return r
+	}
+	return s.Store
+}
+
 // Alone implements kv.Shared.
-func (s *Store) Alone() bool { return s.Engine() == nil }
+func (s *Store) Alone() bool { return s.Engine() == nil && s.remote.Load() == nil }
 
 // Commit implements kv.Store.
 func (s *Store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
 	s.switching.RLock()
-	if e := s.Engine(); e != nil {
+	if !s.Alone() {
 		s.switching.RUnlock()
-		return e.Commit(ctx, shard, b)
+		return s.current().Commit(ctx, shard, b)
 	}
 	defer s.switching.RUnlock()
 	return s.Store.Commit(ctx, shard, b)
@@ -70,26 +83,32 @@ func (s *Store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Res
 
 // Get implements kv.Store.
 func (s *Store) Get(ctx context.Context, shard kv.Shard, key []byte) (kv.Value, error) {
-	if e := s.Engine(); e != nil {
-		return e.Get(ctx, shard, key)
-	}
-	return s.Store.Get(ctx, shard, key)
+	return s.current().Get(ctx, shard, key)
 }
 
 // View implements kv.Store.
 func (s *Store) View(ctx context.Context, shard kv.Shard) (kv.View, error) {
-	if e := s.Engine(); e != nil {
-		return e.View(ctx, shard)
+	return s.current().View(ctx, shard)
+}
+
+// Watch implements kv.Store.
+func (s *Store) Watch(ctx context.Context, shard kv.Shard, from kv.Index) (kv.Watcher, error) {
+	if r := s.remote.Load(); r != nil {
+		return r.Watch(ctx, shard, from)
 	}
-	return s.Store.View(ctx, shard)
+	return s.Store.Watch(ctx, shard, from)
 }
 
 // Usage implements kv.Store.
-func (s *Store) Usage() kv.Usage {
-	if e := s.Engine(); e != nil {
-		return e.Usage()
+func (s *Store) Usage() kv.Usage { return s.current().Usage() }
+
+// latest returns an index that includes every commit of a shard before the call. The server must not be alone.
+func (s *Store) latest(ctx context.Context, shard kv.Shard) (kv.Index, error) {
+	if r := s.remote.Load(); r != nil {
+		return r.Index(ctx, shard)
 	}
-	return s.Store.Usage()
+	err := s.Engine().CatchUp(ctx, shard)
+	return s.Index(shard), err
 }
 
 // Err returns nil while this machine's part of the store works.
@@ -114,14 +133,13 @@ func (s *Store) Track(sub *kv.Subscription, on bool) {
 // CatchUp returns once the caches include every commit of the control shard before the call. A request begins with it, so
 // that a key that was deleted through another member is refused here.
 func (s *Store) CatchUp(ctx context.Context) error {
-	e := s.Engine()
-	if e == nil {
+	if s.Alone() {
 		return nil
 	}
-	if err := e.CatchUp(ctx, kv.Control); err != nil {
+	index, err := s.latest(ctx, kv.Control)
+	if err != nil {
 		return err
 	}
-	index := s.Index(kv.Control)
 	for _, sub := range *s.caches.Load() {
 		for pause := 50 * time.Microsecond; sub.Applied() < index; pause += pause / 2 {
 			if pause > 3*time.Second || !peer.Sleep(ctx, pause) {
@@ -155,7 +173,7 @@ func (s *Store) Coordinate(ctx context.Context, work func(context.Context)) {
 // Coordinates implements kv.Shared.
 func (s *Store) Coordinates(ctx context.Context) bool {
 	e := s.Engine()
-	return e == nil || e.Leads(kv.Control) && s.CatchUp(ctx) == nil && e.Leads(kv.Control)
+	return s.Alone() || e != nil && e.Leads(kv.Control) && s.CatchUp(ctx) == nil && e.Leads(kv.Control)
 }
 
 func (s *Store) setCoordinator(is bool) {

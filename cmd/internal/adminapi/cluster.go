@@ -45,6 +45,7 @@ type Member struct {
 	Failure     string   `json:"failure,omitempty"` // of its store
 	Version     string   `json:"version,omitempty"`
 	Host        bool     `json:"host"`        // it runs instances
+	ComputeOnly bool     `json:"computeOnly"` // it stores no records and no blobs
 	Coordinator bool     `json:"coordinator"` // it does the background work that runs once
 	Votes       int      `json:"votes"`       // number of shards
 	Leads       int      `json:"leads"`

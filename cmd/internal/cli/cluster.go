@@ -115,9 +115,12 @@ func printCluster(w io.Writer, c adminapi.Cluster) {
 	for _, m := range c.Members {
 		health := "up"
 		if !m.Up {
-			health, away = "away", true
+			health, away = "away", away || !m.ComputeOnly
 		} else if m.Failure != "" {
 			health = m.Failure
+		}
+		if m.ComputeOnly {
+			m.State += ", compute-only"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%v\t%d\t%s\t%s\n", m.Name, m.Address, m.State, m.Votes, m.Leads, m.Devices, m.Blobs, m.Version, health)
 	}

@@ -53,6 +53,7 @@ type Config struct {
 	StoreCopies     int      // 1 or 3; 0 chooses at the first start
 
 	Join            string // token of the cluster to join
+	ComputeOnly     bool   // it joins without a replica of the store and without devices
 	ClusterAddress  string // host:port for other members
 	MemberName      string
 	MemberZone      string

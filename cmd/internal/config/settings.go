@@ -42,6 +42,8 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.StoreCopies }},
 		{Name: "join", Usage: "`token` of the cluster to join with empty folders; not needed after the first start", Secret: true,
 			field: func(c *Config) any { return &c.Join }},
+		{Name: "compute-only", Usage: "with --join: run instances, but store no records and no objects; not needed after the first start",
+			field: func(c *Config) any { return &c.ComputeOnly }},
 		{Name: "cluster-address", Usage: "`host:port` by which other members reach this one; this machine's address and 9002 if empty",
 			field: func(c *Config) any { return &c.ClusterAddress }},
 		{Name: "member-name", Usage: "`name` under which this server joins a cluster; the host name if empty",

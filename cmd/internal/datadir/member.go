@@ -21,6 +21,8 @@ var ErrMember = errors.New("this server is a member of a cluster")
 type Membership struct {
 	Address string            `json:"address"`         // where it listens for other members
 	Seeds   map[string]string `json:"seeds,omitempty"` // addresses of the members when it joined; none if it is the first
+
+	ComputeOnly bool `json:"computeOnly,omitempty"` // its folder has no replica of the store, and is no device
 }
 
 // Membership returns nil unless the server is a member of a cluster.

@@ -27,6 +27,9 @@ func LeaveCluster(ctx context.Context, folder string, log *slog.Logger) (err err
 	if dir.Membership() == nil || !dir.Started() {
 		return fmt.Errorf("%s has not served as a member of a cluster", folder)
 	}
+	if dir.Membership().ComputeOnly {
+		return fmt.Errorf("%s is the folder of a compute-only member, which has no records; recover a member that has the store", folder)
+	}
 	state, err := openStore(dir.Store(), log)
 	if err != nil {
 		return err

@@ -63,8 +63,14 @@ func (b *backend) Cluster(ctx context.Context) (c adminapi.Cluster, err error) {
 	if err := n.Check(ctx); err != nil {
 		c.Problem = err.Error()
 	}
+	if b.member.computeOnly {
+		r, err := (*Server)(b).forward(ctx, command{})
+		r.Cluster.Problem = cmp.Or(c.Problem, r.Cluster.Problem)
+		return r.Cluster, err
+	}
 	n.Refresh()
-	roster, shards, reports := n.Roster(), b.store.Engine().Status(), (*Server)(b).reports(ctx)
+	roster := n.Roster()
+	shards, reports := b.store.Engine().Status(), (*Server)(b).reports(ctx, roster.Current())
 	c.PendingCopies, c.PendingMoves = pendingIn(reports, b.manager.Ring().Version()), b.manager.Ring().Report().Misplaced
 	c.Tolerates = b.manager.Ring().Width() - b.manager.Ring().Quorum()
 	for p := range b.manager.Ring().Partitions() {
@@ -80,7 +86,7 @@ func (b *backend) Cluster(ctx context.Context) (c adminapi.Cluster, err error) {
 	for _, m := range roster.Current() {
 		r, up := reports[m.ID]
 		shown := adminapi.Member{
-			ID: m.ID, Name: m.Name, Address: m.Address, Zone: m.Zone, State: string(m.State), Host: m.Host,
+			ID: m.ID, Name: m.Name, Address: m.Address, Zone: m.Zone, State: string(m.State), Host: m.Host, ComputeOnly: m.ComputeOnly,
 			Up: up, Failure: r.Failure, Version: r.Version, Coordinator: shards[kv.Control].Leader == m.ID,
 		}
 		for _, shard := range shards {
@@ -125,11 +131,15 @@ func differences(a, b []string) int {
 // ChangeMember implements adminapi.ClusterBackend. The commit of the roster decides; the coordinator and the leaders do the rest.
 func (b *backend) ChangeMember(ctx context.Context, c adminapi.MemberChange) (p adminapi.MemberPlan, err error) {
 	s := (*Server)(b)
-	if c.Verb == "join" && c.Plan {
-		return s.planJoin(ctx, c)
-	}
 	if c.HostOnly() {
 		return s.changeHostOnly(ctx, c)
+	}
+	if s.member.computeOnly {
+		r, err := s.forward(ctx, command{Change: &c})
+		return r.Plan, err
+	}
+	if c.Verb == "join" && c.Plan {
+		return s.planJoin(ctx, c)
 	}
 	to, ok := map[string]cluster.State{"drain": cluster.Draining, "remove": cluster.Removed, "promote": cluster.Active}[c.Verb]
 	if !ok {
@@ -225,8 +235,8 @@ func (s *Server) planJoin(ctx context.Context, c adminapi.MemberChange) (p admin
 	if s.store.Alone() {
 		before.Members = []cluster.Member{{ID: s.dir.ID(), Zone: s.cfg.MemberZone, State: cluster.Active}}
 	}
-	if len(before.Current()) >= cluster.MaxMembers {
-		return p, errs.New(errs.Conflict, "", "a cluster has at most %d members", cluster.MaxMembers)
+	if len(before.Storing()) >= cluster.MaxMembers {
+		return p, errs.New(errs.Conflict, "", "a cluster has at most %d members that store data", cluster.MaxMembers)
 	}
 	const id = "new"
 	after := cluster.Roster{Members: append(slices.Clone(before.Members), cluster.Member{ID: id, Zone: cmp.Or(c.Zone, id), State: cluster.Active})}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -42,7 +43,7 @@ func (b *backend) Ring(ctx context.Context) (adminapi.Ring, error) {
 // version of the ring.
 func (b *backend) pendingCopies(ctx context.Context, version uint64) int64 {
 	if !b.store.Alone() {
-		return pendingIn((*Server)(b).reports(ctx), version)
+		return pendingIn((*Server)(b).reports(ctx, b.member.node.Load().Roster().Storing()), version)
 	}
 	c := b.repairer.Counters()
 	if c.PassVersion.Load() != version { // PassVersion is stored after Misplaced
@@ -86,7 +87,7 @@ func (b *backend) deviceByID(ctx context.Context, id blobref.DeviceID) (adminapi
 // AddDevice implements adminapi.Backend.
 func (b *backend) AddDevice(ctx context.Context, n adminapi.NewDevice) (adminapi.Device, error) {
 	s := (*Server)(b)
-	if err := s.checkNew(n); err != nil {
+	if err := cmp.Or(s.needStore("have a device"), s.checkNew(n)); err != nil {
 		return adminapi.Device{}, err
 	}
 	if err := datadir.PrepareDevice(n.Path); err != nil {

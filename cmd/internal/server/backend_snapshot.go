@@ -13,6 +13,9 @@ const mostSnapshots = 4
 
 // Snapshot implements adminapi.SnapshotBackend.
 func (b *backend) Snapshot(ctx context.Context) (adminapi.Snapshot, func(), error) {
+	if err := (*Server)(b).needStore("make a backup"); err != nil {
+		return adminapi.Snapshot{}, nil, err
+	}
 	if b.snapshots.Add(1) > mostSnapshots {
 		b.snapshots.Add(-1)
 		return adminapi.Snapshot{}, nil, errs.New(errs.Limit, "", "%d snapshots are being read already", mostSnapshots)

@@ -30,6 +30,8 @@ type membership struct {
 	node   atomic.Pointer[cluster.Node]
 	joined bool // it is not the first member
 
+	computeOnly bool
+
 	watching  atomic.Bool  // as the coordinator it has heard all members, and none needs another replicator pass
 	differing atomic.Int64 // shards whose replicas differed at the last comparison
 
@@ -68,15 +70,15 @@ func (s *Server) self() cluster.Member {
 	host, _ := os.Hostname()
 	return cluster.Member{
 		ID: s.dir.ID(), Name: cmp.Or(s.cfg.MemberName, host, "member"), Address: s.member.address, Zone: s.cfg.MemberZone,
-		Host: s.cfg.Hypervisor != "off", State: cluster.Active,
+		Host: s.cfg.Hypervisor != "off", State: cluster.Active, ComputeOnly: s.member.computeOnly,
 	}
 }
 
 // join listens for other members if this server is one or is to become one, and asks for admission in the latter case.
 func (s *Server) join(ctx context.Context) error {
 	m := s.dir.Membership()
-	if m == nil && s.cfg.Join == "" {
-		return nil
+	if err := s.setRole(m); err != nil || m == nil && s.cfg.Join == "" {
+		return err
 	}
 	s.member.joined = m == nil || len(m.Seeds) > 0
 	s.onClose("listener for members", func() error {
@@ -89,7 +91,7 @@ func (s *Server) join(ctx context.Context) error {
 		if err := s.listenForMembers(ctx, cmp.Or(s.cfg.ClusterAddress, m.Address), ""); err != nil || s.member.address == m.Address {
 			return err
 		}
-		return s.dir.SetMembership(&datadir.Membership{Address: s.member.address, Seeds: m.Seeds})
+		return s.dir.SetMembership(&datadir.Membership{Address: s.member.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly})
 	}
 	token, err := cluster.ParseToken(s.cfg.Join)
 	if err != nil {
@@ -107,8 +109,8 @@ func (s *Server) join(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("join: %w", err)
 	}
-	s.log.Info("admitted to the cluster; copying the store", "address", s.member.address)
-	return s.dir.Join(&datadir.Membership{Address: s.member.address, Seeds: a.Seeds}, a.Secret, a.Files)
+	s.log.Info("admitted to the cluster; waiting for its store", "address", s.member.address)
+	return s.dir.Join(&datadir.Membership{Address: s.member.address, Seeds: a.Seeds, ComputeOnly: s.member.computeOnly}, a.Secret, a.Files)
 }
 
 // openCluster makes the store that of the cluster, if this server is a member. It waits for a majority.
@@ -221,6 +223,9 @@ func (s *Server) startDuties(n *cluster.Node) {
 	n.Handle(peer.Status, s.serveReport)
 	n.Handle(peer.Console, s.serveConsole)
 	n.Handle(peer.Display, s.serveScreenshot)
+	if !s.member.computeOnly {
+		n.Handle(peer.Command, s.serveCommand)
+	}
 	s.serveHosts(n.Node)
 	var ctx context.Context
 	ctx, s.member.stop = context.WithCancel(context.Background())

@@ -46,9 +46,9 @@ func (s *Server) report() report {
 	return r
 }
 
-// shards returns nothing while the server is alone.
+// shards returns nothing unless the server has a replica.
 func (s *Server) shards() []replicated.ShardStatus {
-	if s.store.Alone() {
+	if s.store.Engine() == nil {
 		return nil
 	}
 	return s.store.Engine().Status()
@@ -58,15 +58,15 @@ func (s *Server) serveReport(context.Context, *peer.Conn, []byte) ([]byte, error
 	return json.Marshal(s.report())
 }
 
-// reports returns the reports of the members that answer, by their ids.
-func (s *Server) reports(ctx context.Context) map[string]report {
+// reports returns the reports of this member and of those others that answer, by their ids.
+func (s *Server) reports(ctx context.Context, members []cluster.Member) map[string]report {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.cfg.ElectionTimeout)
 	defer cancel()
 	n := s.member.node.Load()
 	all := map[string]report{n.ID(): s.report()}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for _, m := range n.Roster().Current() {
+	for _, m := range members {
 		asking.Go(func() {
 			var r report
 			if text, err := n.Call(ctx, m.ID, peer.Status, nil); err == nil && json.Unmarshal(text, &r) == nil {
@@ -91,21 +91,27 @@ func (s *Server) coordinate(ctx context.Context) {
 			_, _ = s.compareReplicas(ctx) // it logs what it finds
 		}
 	})
-	var seen map[string]report
+	var seen, computeOnly map[string]report
 	var done *cluster.Roster
-	for woken := time.Now(); peer.Sleep(ctx, time.Second); {
+	for round, woken := 0, time.Now(); peer.Sleep(ctx, time.Second); round++ {
 		roster := s.member.node.Load().Roster()
 		if roster != done && s.followRoster(ctx) == nil {
 			done = roster
 		}
-		now := s.reports(ctx)
+		now := s.reports(ctx, roster.Storing())
+		heard := len(now) == len(roster.Storing())
+		if round%computeOnlyRounds == 0 { // they write blobs too
+			computeOnly = s.reports(ctx, roster.ComputeOnly())
+			delete(computeOnly, s.dir.ID())
+		}
+		maps.Copy(now, computeOnly)
 		same := maps.EqualFunc(seen, now, func(a, b report) bool { return a.Started == b.Started })
 		mended := maps.EqualFunc(seen, now, func(a, b report) bool { return a.Unmended == b.Unmended })
-		if !same || !mended && len(now) == len(roster.Current()) && time.Since(woken) > 5*time.Second {
+		if !same || !mended && heard && time.Since(woken) > 5*time.Second {
 			seen, woken, mended = now, time.Now(), true
 			s.repairer.Wake()
 		}
-		s.member.watching.Store(same && mended && len(now) == len(roster.Current()))
+		s.member.watching.Store(same && mended && heard)
 	}
 }
 
@@ -154,7 +160,7 @@ func (s *Server) ringChange(member string, to cluster.State) func(*ring.Builder)
 
 // compareReplicas returns the number of shards whose replicas differ.
 func (s *Server) compareReplicas(ctx context.Context) (differing int64, err error) {
-	for shard := kv.Control; !s.store.Alone() && int(shard) < s.store.Shards(); shard++ {
+	for shard := kv.Control; s.store.Engine() != nil && int(shard) < s.store.Shards(); shard++ {
 		bySum, err := s.store.Engine().Compare(ctx, shard)
 		if err != nil {
 			return differing, err

@@ -32,7 +32,7 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 		rc.Replicas = s.cfg.Replicas
 	}
 	var first []ring.Device
-	for _, path := range s.cfg.Data {
+	for _, path := range s.deviceFolders() {
 		// Check the folder first: an unusable one would stay in the ring.
 		if err := datadir.PrepareDevice(path); err != nil {
 			return fmt.Errorf("data: %w", err)
@@ -72,7 +72,7 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 // prepareRing is for the first start of a member that has joined. From then on, copies are kept on different machines even if
 // these differ in size. Devices that an interrupted first start has added get their weight.
 func (s *Server) prepareRing(ctx context.Context) error {
-	if !s.member.joined || s.dir.Started() {
+	if !s.member.joined || s.member.computeOnly || s.dir.Started() {
 		return nil
 	}
 	rg := s.manager.Ring()
@@ -128,7 +128,7 @@ func (s *Server) newDevice(path, zone string, weight float64) ring.Device {
 // matchFolders checks that every --data folder is a device. It adds new ones and updates the paths of moved ones. Devices
 // that were added to the running server need no --data, because the ring knows their folders.
 func (s *Server) matchFolders(ctx context.Context) error {
-	for _, path := range s.cfg.Data {
+	for _, path := range s.deviceFolders() {
 		if s.deviceAt(path) != nil {
 			continue
 		}

@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/wire"
+)
+
+func refused(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+// A compute-only member answers requests and commands, stores nothing, and outlives all members that it has known at first.
+func TestComputeOnlyMember(t *testing.T) {
+	t.Parallel()
+	refused(t, machine(t).serve("--compute-only"), "give --join too")
+	a := alone(t)
+	a.fill(0, 7)
+	m := a.add("--compute-only")
+	m.fill(7, 14)
+	m.check(14)
+	for _, s := range m.settle().Members {
+		if stores := s.Votes > 0 || s.Blobs > 0; stores != (s.Name == a.name) {
+			t.Errorf("member %+v", s)
+		}
+	}
+	_, err := m.CLI("backup", "--keys", "none", t.TempDir())
+	refused(t, err, "compute-only member cannot")
+	_, err = m.CLI("ring", "add", t.TempDir())
+	refused(t, err, "compute-only member cannot")
+	_, err = m.CLI("cluster", "remove", "nobody")
+	refused(t, err, `there is no member "nobody"`)
+
+	b := m.add() // by its token
+	c, d := b.add(), b.add()
+	m.settle()
+	m.cli("cluster", "drain", a.name)
+	eventually(t, "remove", func() error { _, err := m.CLI("cluster", "remove", a.name); return err })
+	a.Kill()
+	m.Kill()
+	_, err = m.CLI("cluster", "recover", "--accept-loss")
+	refused(t, err, "has no records")
+	_, err = b.ClusterWhen(patience, func(s harness.Cluster) bool { return s.Tolerates == 1 && s.PendingCopies == 0 && s.PendingVotes == 0 })
+	must(t, err) // although it is away
+	b.Kill()
+	must(t, m.Start())
+	m.check(14)
+	m.fill(14, 21)
+	c.check(21)
+
+	m.cli("cluster", "drain", m.name)
+	d.cli("cluster", "remove", m.name)
+	eventually(t, "it is refused", func() error {
+		if reply, err := m.target().Do(&wire.Request{Method: "GET", Path: "/data/1"}); err != nil || reply.Status != 503 {
+			return fmt.Errorf("%v, %v", reply, err)
+		}
+		return nil
+	})
+}
