@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/socket"
 )
 
 // listener accepts connections as conns and refuses those that exceed a limit. If Accept fails temporarily, for example
@@ -49,7 +51,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			delay = min(2*delay, time.Second)
 			continue
 		}
-		c := &conn{Conn: nc, socket: newSocket(nc), l: l, client: l.clients.client(nc), fitted: !l.plain}
+		c := &conn{Conn: nc, socket: socket.New(nc), l: l, client: l.clients.client(nc), fitted: !l.plain}
 		if l.clients.conns.take(c.client, 1) {
 			l.remember(c)
 			return c, nil

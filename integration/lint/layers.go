@@ -18,7 +18,7 @@ var layers = map[string][]string{
 	// The services of the JSON protocol.
 	"jsonapi": {"awshttp/...", "core/..."},
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
-	"awshttp": {"awshttp/...", "core/errs", "core/iam", "core/sigv4"},
+	"awshttp": {"awshttp/...", "core/errs", "core/iam", "core/sigv4", "storage/socket"},
 
 	"core/errs":         {},
 	"core/ids":          {"core/errs"},
@@ -65,7 +65,8 @@ var layers = map[string][]string{
 	"storage/kv/kvtest":           {"storage/keys", "storage/kv"},
 	"storage/kv/replicated":       {"storage/kv", "storage/kv/fsm", "storage/kv/local", "storage/peer"},
 	"storage/kv/remote":           {"storage/kv", "storage/kv/replicated", "storage/peer"},
-	"storage/peer":                {"storage/peer"},
+	"storage/socket":              {},
+	"storage/peer":                {"storage/peer", "storage/socket"},
 	"storage/cluster":             {"storage/kv", "storage/kv/local", "storage/kv/remote", "storage/kv/replicated", "storage/peer"},
 	"storage/blobpool/remote":     {"storage/blob", "storage/blobpool", "storage/blobref", "storage/peer"},
 	"storage/replica":             {"storage/peer"},

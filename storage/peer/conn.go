@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/socket"
 )
 
 // A frame is its kind (1 byte), the length of its payload (4 bytes, big endian) and the payload. The kind of the first
@@ -24,6 +26,7 @@ const (
 
 	recordLen = 16 << 10  // of TLS
 	corkLen   = 256 << 10 // of the records that one system call sends
+	aheadLen  = 256 << 10 // and that one reads
 )
 
 // Conn is a connection during one call. It must not be used by several goroutines at once.
@@ -39,15 +42,36 @@ type Conn struct {
 	unbind  func() bool
 }
 
-// corked gathers the TLS records of a frame while pending is not nil.
+// corked is below TLS, and gives the records of a large frame few system calls.
 type corked struct {
 	net.Conn
-	pending []byte
+	socket  io.ReadWriter
+	pending []byte // gathers what is written, unless it is nil
+
+	ahead  *frameBuffer // takes what is read, unless it is nil
+	unread []byte       // in ahead
+}
+
+func (c *corked) Read(p []byte) (int, error) {
+	if len(c.unread) == 0 {
+		if c.ahead == nil {
+			return c.socket.Read(p)
+		}
+		c.ahead.sealed = slices.Grow(c.ahead.sealed[:0], aheadLen)
+		n, err := c.socket.Read(c.ahead.sealed[:aheadLen])
+		if n == 0 {
+			return 0, err
+		}
+		c.unread = c.ahead.sealed[:n]
+	}
+	n := copy(p, c.unread)
+	c.unread = c.unread[n:]
+	return n, nil
 }
 
 func (c *corked) Write(p []byte) (int, error) {
 	if c.pending == nil {
-		return c.Conn.Write(p)
+		return c.socket.Write(p)
 	}
 	if c.pending = append(c.pending, p...); len(c.pending) > corkLen+recordLen {
 		return len(p), c.flush()
@@ -59,7 +83,7 @@ func (c *corked) flush() error {
 	if len(c.pending) == 0 {
 		return nil
 	}
-	_, err := c.Conn.Write(c.pending)
+	_, err := c.socket.Write(c.pending)
 	c.pending = c.pending[:0]
 	return err
 }
@@ -67,7 +91,7 @@ func (c *corked) flush() error {
 type frameBuffer struct{ plain, sealed []byte }
 
 func newConn(raw net.Conn, buffers *sync.Pool, side func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.Config) *Conn {
-	c := &Conn{raw: corked{Conn: raw}, buffers: buffers, limit: MaxFrame}
+	c := &Conn{raw: corked{Conn: raw, socket: socket.New(raw)}, buffers: buffers, limit: MaxFrame}
 	c.tls = side(&c.raw, cfg)
 	return c
 }
@@ -92,14 +116,18 @@ func (c *Conn) broken(err error) error {
 	return fmt.Errorf("peer: connection to %s: %w", c.raw.RemoteAddr(), err)
 }
 
+func (c *Conn) buffer() *frameBuffer {
+	if b, ok := c.buffers.Get().(*frameBuffer); ok {
+		return b
+	}
+	return &frameBuffer{sealed: []byte{}}
+}
+
 func (c *Conn) write(kind byte, p []byte) error {
 	if len(p) > MaxFrame {
 		return fmt.Errorf("peer: frame of %d bytes", len(p))
 	}
-	b, ok := c.buffers.Get().(*frameBuffer)
-	if !ok {
-		b = &frameBuffer{sealed: []byte{}}
-	}
+	b := c.buffer()
 	defer c.buffers.Put(b)
 	first := min(len(p), recordLen-headerLen)
 	b.plain = append(binary.BigEndian.AppendUint32(append(b.plain[:0], kind), uint32(len(p))), p[:first]...)
@@ -127,8 +155,15 @@ func (c *Conn) read(buf []byte) (byte, []byte, error) {
 		return 0, nil, fmt.Errorf("peer: frame of %d bytes", n)
 	}
 	buf = slices.Grow(buf[:0], int(n))[:n]
+	if n > 4*recordLen && c.raw.ahead == nil {
+		c.raw.ahead = c.buffer()
+	}
 	if _, err := io.ReadFull(c.tls, buf); err != nil {
 		return 0, nil, c.broken(err)
+	}
+	if c.raw.ahead != nil && len(c.raw.unread) == 0 {
+		c.buffers.Put(c.raw.ahead)
+		c.raw.ahead, c.raw.unread = nil, nil
 	}
 	return c.header[0], buf, nil
 }

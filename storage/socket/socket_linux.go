@@ -1,4 +1,4 @@
-package httpd
+package socket
 
 import (
 	"io"
@@ -30,8 +30,8 @@ type transfer struct {
 	try   func(fd uintptr) bool
 }
 
-// newSocket returns what reads and writes c at the lowest cost. It allows one reader and one writer at a time.
-func newSocket(c net.Conn) io.ReadWriter {
+// New returns what reads and writes c at the lowest cost. It allows one reader and one writer at a time.
+func New(c net.Conn) io.ReadWriter {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return c

@@ -1,5 +1,5 @@
 //go:build !race
 
-package httpd
+package socket
 
 const race = false
