@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"reflect"
+	"regexp"
 	"slices"
 	"sync"
 	"syscall"
@@ -21,6 +22,7 @@ var (
 	rounds    = flag.Int("faults.rounds", 9, "rounds of a history; no kind of fault comes again before all others have")
 	histories = flag.Int("faults.histories", 1, "histories of TestFaults, each with a new cluster and the next seed; see -test.parallel")
 	overlap   = flag.Bool("faults.overlap", false, "let the network or the clocks fail before, during and after each other fault")
+	only      = flag.String("faults.only", "", "pattern of the kinds of faults that the rounds have")
 	reads     = flag.Int("faults.reads", 0, "further reads of a client before each request")
 	seed      = flag.Uint64("faults.seed", 1, "seed for the order, the victims and the lengths of faults; 0 takes the time")
 	pause     = flag.Duration("faults.pause", 20*time.Millisecond, "pause of a client between two requests")
@@ -117,6 +119,7 @@ func newNemesis(t *testing.T, seed uint64) *nemesis {
 	if !*overlap {
 		n.kinds = append(n.kinds, n.beside...)
 	}
+	n.kinds = slices.DeleteFunc(n.kinds, func(f fault) bool { return !regexp.MustCompile(*only).MatchString(f.name) })
 	return n
 }
 

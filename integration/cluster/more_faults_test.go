@@ -28,7 +28,7 @@ func useShiftedClocks(t *testing.T) {
 	must(t, os.WriteFile(dir+"/clock.go", []byte(`package main
 		import ("os"; "github.com/aureole-cloud/aureole/integration/cluster/testdata/clock")
 		var _ = clock.Follow(os.Getenv("TEST_CLOCK"))`), 0o600))
-	sh(t, `cd "$1"; echo "{\"Replace\": {\"cmd/aureole/clock.go\": \"$2/clock.go\"}}" >"$2/overlay.json"
+	sh(t, `cd "$1"; echo "{\"Replace\": {${TEST_MUTANT:+$TEST_MUTANT,} \"cmd/aureole/clock.go\": \"$2/clock.go\"}}" >"$2/overlay.json"
 		CGO_ENABLED=0 go build -trimpath -overlay "$2/overlay.json" -ldflags '-s -checklinkname=0' -o "$2/aureole" ./cmd/aureole`, root, dir)
 	t.Setenv("AUREOLE_TEST_BINARY", dir+"/aureole")
 }
@@ -70,14 +70,8 @@ func moreFaults() []fault {
 			fresh.remove(old.name)
 			old.Kill()
 		}},
-		{"suspended", func(t *testing.T, all []*member, _ func()) { // its monotonic clock stands still
-			must(t, all[0].Signal(syscall.SIGSTOP))
-			sh(t, `while grep -h ^State /proc/$1/task/*/status | grep -qv stopped; do :; done`, fmt.Sprint(all[0].PID()))
-			time.Sleep(3 * time.Second)
-			all[0].clocks.Monotonic -= 3
-			all[0].setClocks()
-			must(t, all[0].Signal(syscall.SIGCONT))
-		}},
+		{"suspended", suspend(0)},
+		{"suspended and set back", suspend(10)},
 		{"slow disk", slowSyncs(300 * time.Millisecond)},
 		{"hanging disk", slowSyncs(4 * time.Second)},
 		{"older copy", func(t *testing.T, all []*member, last func()) {
@@ -91,6 +85,19 @@ func moreFaults() []fault {
 			must(t, m.Start())
 			m.settle()
 		}},
+	}
+}
+
+// suspend stops a member and its monotonic clock. When it goes on, its wall clock is set back by some seconds.
+func suspend(back int64) func(*testing.T, []*member, func()) {
+	return func(t *testing.T, all []*member, _ func()) {
+		must(t, all[0].Signal(syscall.SIGSTOP))
+		sh(t, `while grep -h ^State /proc/$1/task/*/status | grep -qv stopped; do :; done`, fmt.Sprint(all[0].PID()))
+		time.Sleep(3 * time.Second)
+		all[0].clocks.Monotonic -= 3
+		all[0].clocks.Wall -= back
+		all[0].setClocks()
+		must(t, all[0].Signal(syscall.SIGCONT))
 	}
 }
 

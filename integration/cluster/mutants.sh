@@ -9,7 +9,8 @@ mutant() { # name, file, sed script, package, tests, further flags
 	echo "$1" | grep -Eq "$only" || return 0
 	sed "$3" "$2" >"$tmp/mutant.go"
 	if cmp -s "$2" "$tmp/mutant.go"; then echo "OUTDATED  $1"; missed=1; return; fi
-	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
+	export TEST_MUTANT="\"$PWD/$2\": \"$tmp/mutant.go\"" # for tests that build a server of their own
+	echo "{\"Replace\": {$TEST_MUTANT}}" >"$tmp/overlay.json"
 	[ "$4" != integration/cluster ] || CGO_ENABLED=0 go build -trimpath -overlay "$tmp/overlay.json" -o "$tmp/aureole" ./cmd/aureole
 	AUREOLE_TEST_BINARY=$tmp/aureole go test -overlay "$tmp/overlay.json" -vet off -count 1 -failfast "./$4" -run "$5" ${6:-} >"$tmp/log" 2>&1 || true
 	if grep -q '^--- FAIL' "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; tail -n 5 "$tmp/log"; missed=1; fi
@@ -27,13 +28,16 @@ mutant 'a snapshot keeps deleted rows' storage/kv/local/replica.go 's/w.DeleteRa
 mutant 'two copies on one machine are enough' storage/blobpool/pool.go 's/!v.spread ||/true ||/' storage/blobpool/remote TestWriteNeeds
 mutant 'any certificate is accepted' storage/peer/identity.go 's/!ed25519.Verify(/false \&\& &/' storage/peer Test
 mutant 'an outdated disk is believed' storage/mirror/mirror.go 's/epochs\[i\] != m.epoch || //' storage/mirror TestDisksFail
-mutant 'requests use old caches' storage/cluster/store.go 's/if e == nil {/if true {/' integration/cluster TestAnyMember/keys
+mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyMember/keys
 mutant 'a member from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestMemberFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout
 mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/' $r TestMemberWithALater
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
 mutant 'the copy on a second machine is spare' storage/repair/replicate.go 's/ && !standsIn(rg, p, id)//' storage/repair TestReplicatorKeeps
 mutant 'a late connection is dropped' storage/peer/link.go 's/c.Release()/c.Close()/' storage/peer TestCallers
-mutant 'a listing is not current' storage/cluster/store.go 's/return e.View(/return s.Store.View(/' integration/cluster TestFaults '-faults.rounds 2'
+mutant 'a listing is not current' storage/cluster/store.go 's/return s.current().View(/return s.Store.View(/' integration/cluster TestFaults '-faults.rounds 2'
 mutant 'bodies are not synced' storage/blob/group.go 's/s.grow.file.SyncData()/error(nil)/' integration/cluster TestFaults '-faults.power -faults.rounds 12'
+mutant 'a clock that was set back prolongs a lease' $r/lease.go 's/wall-monotonic > clockStep/false/' integration/cluster TestFaults \
+	'-faults.more -faults.only ^suspended.and -faults.reads 20 -faults.pause 1ms'
+mutant 'a lost commit of a compute-only member is sent again' storage/kv/remote/store.go 's/err != nil && !refused/false \&\& !refused/' storage/kv/remote TestLostServer
 exit $missed

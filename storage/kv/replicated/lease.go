@@ -18,11 +18,18 @@ const (
 	leaseWait = leaseTime * 9 / 8
 )
 
+// clockStep is the difference between the two clocks above which the wall clock was set.
+const clockStep = 5 * time.Millisecond
+
 // remaining returns the time until t by the monotonic clock or the wall clock, whichever is less. The first may stand still
-// while a machine is suspended, and the second may be set back.
+// while a machine is suspended. If the second was set back, it may hide that, so no time is left.
 func remaining(t time.Time) time.Duration {
 	now := time.Now()
-	return min(t.Sub(now), t.Round(0).Sub(now))
+	monotonic, wall := t.Sub(now), t.Round(0).Sub(now)
+	if wall > monotonic && wall-monotonic > clockStep {
+		return 0
+	}
+	return min(monotonic, wall)
 }
 
 // leadership is one term of this member as the leader of a shard.
