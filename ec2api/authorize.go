@@ -2,6 +2,7 @@ package ec2api
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -95,8 +97,23 @@ func (s *Server) mayAlso(ctx context.Context, c *Call, action string, r *resourc
 	return s.may(ctx, c, action, s.arn(c, r), facts)
 }
 
+// found reports whether a resource was read for its condition keys. If the store has failed, the call is refused: without the
+// keys a Deny might not match, and the action might then read the resource after all.
+func (c *Call) found(err error) bool {
+	if _, refusal := errors.AsType[*queryerr.Error](err); err != nil && !refusal {
+		switch errs.KindOf(err) {
+		case errs.Internal, errs.Unavailable, errs.Corrupt, errs.Canceled:
+			c.unread = err
+		}
+	}
+	return err == nil
+}
+
 // may returns an error if the principal is not allowed to perform an action on a resource.
 func (s *Server) may(ctx context.Context, c *Call, action, arn string, facts map[string][]string) error {
+	if c.unread != nil {
+		return c.unread
+	}
 	action = "ec2:" + action
 	return s.unauthorized(c, action, arn, facts, s.iam.Authorize(ctx, iam.Request{Principal: c.Who, Action: action, Resource: arn, Context: facts}))
 }

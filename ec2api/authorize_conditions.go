@@ -26,7 +26,7 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 		}
 		return "*", id
 	case kind == "key-pair" && strings.HasPrefix(id, "key-"): // the ARN contains the name
-		if list, err := s.cfg.KeyPairs.List(ctx, account); err == nil {
+		if list, err := s.cfg.KeyPairs.List(ctx, account); c.found(err) {
 			for i := range list {
 				if list[i].ID == id {
 					return kind, list[i].Name
@@ -34,11 +34,11 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 			}
 		}
 	case kind == "placement-group": // so does this one
-		if g, _ := s.placementGroup(ctx, c, id, ""); g != nil {
+		if g, err := s.placementGroup(ctx, c, id, ""); c.found(err) && g != nil {
 			return kind, g.Name
 		}
 	case kind == "instance" && strings.HasPrefix(id, "iip-assoc-"):
-		if found, err := s.associatedInstance(ctx, c, id); err == nil {
+		if found, err := s.associatedInstance(ctx, c, id); c.found(err) {
 			return kind, found
 		}
 	case kind == "security-group" && !strings.HasPrefix(id, "sg-"):
@@ -137,7 +137,7 @@ func (s *Server) resourceFacts(ctx context.Context, c *Call, tagsOf func(id stri
 	case "instance":
 		s.instanceFacts(ctx, c, r.id, set)
 	case "image":
-		if img, err := s.cfg.Compute.Image(ctx, c.Account(), r.id); err == nil {
+		if img, err := s.cfg.Compute.Image(ctx, c.Account(), r.id); c.found(err) {
 			set("owner", append(nonEmpty(img.Alias), img.Account)...)
 			set("public", strconv.FormatBool(img.Public))
 			set("imageid", img.ID)
@@ -237,12 +237,13 @@ func (s *Server) instanceFacts(ctx context.Context, c *Call, id string, set func
 		}
 		// The launch itself fails for a bad number or image.
 		m.HopLimit, _ = strconv.Atoi(c.first("MetadataOptions.HttpPutResponseHopLimit"))
-		img, _ := s.cfg.Compute.Image(ctx, c.Account(), c.first("ImageId"))
+		img, err := s.cfg.Compute.Image(ctx, c.Account(), c.first("ImageId"))
+		c.found(err)
 		metadataFacts(m.OrDefault(img), set)
 		return
 	}
 	i, err := s.cfg.Compute.Instance(ctx, c.Account(), id)
-	if err != nil {
+	if !c.found(err) {
 		return
 	}
 	set("instanceid", i.ID)

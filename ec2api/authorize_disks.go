@@ -16,7 +16,7 @@ import (
 // launchedVolumes returns the volumes of a launch: those of the request, and the others of the image.
 func (s *Server) launchedVolumes(ctx context.Context, c *Call) (all []resource) {
 	ofImage := map[string]compute.Mapping{}
-	if img, err := s.cfg.Compute.Image(ctx, c.Account(), c.form.Get("ImageId")); err == nil {
+	if img, err := s.cfg.Compute.Image(ctx, c.Account(), c.form.Get("ImageId")); c.found(err) {
 		for _, m := range img.Mappings() {
 			if m.Virtual == "" {
 				ofImage[m.Device] = m

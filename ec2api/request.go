@@ -18,6 +18,8 @@ type Call struct {
 	common model.Common
 	origin *launchOrigin // nil unless the call is a launch that was rewritten
 	zone   string        // that was chosen for a launch, once it is known
+
+	unread error // why a resource could not be read for its condition keys
 }
 
 // Token returns the client token of the call. It is the zero token if the request has none.
