@@ -145,11 +145,8 @@ func (c *change) checkQuota() error {
 }
 
 // host returns a host and its free capacity: that of the view, less what this change reserves. It returns nil if there is
-// no such host.
+// no such host. The hosts must be loaded.
 func (c *change) host(id string) *schedule.Host {
-	if c.loadHosts() != nil {
-		return nil
-	}
 	for i := range c.hosts {
 		if c.hosts[i].ID == id {
 			return &c.hosts[i]
@@ -162,17 +159,21 @@ func (c *change) loadHosts() error {
 	if c.hosts != nil {
 		return nil
 	}
-	c.hosts = []schedule.Host{}
-	return scan(c.v, rowHost, func(_ []byte, h *Host) error {
+	hosts := []schedule.Host{}
+	err := scan(c.v, rowHost, func(_ []byte, h *Host) error {
 		vcpus, err := counter(c.v, usedVCPUsRow(h.ID))
 		mib, err2 := counter(c.v, usedMemoryRow(h.ID))
-		c.hosts = append(c.hosts, schedule.Host{
+		hosts = append(hosts, schedule.Host{
 			ID: h.ID, Zones: h.Zones, Architecture: h.Architecture, Up: h.State == HostUp && !h.Removed, VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB,
 			UsedVCPUs: vcpus, UsedMiB: mib, Hypervisor: h.Hypervisor, Cordoned: h.Cordoned, Draining: h.Draining,
 			Silent: c.s.cfg.Silent != nil && c.s.cfg.Silent(h.ID),
 		})
 		return errors.Join(err, err2)
 	})
+	if err == nil {
+		c.hosts = hosts
+	}
+	return err
 }
 
 func noCapacity(i *Instance, why string) error {

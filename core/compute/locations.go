@@ -1,6 +1,7 @@
 package compute
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"log/slog"
@@ -78,11 +79,18 @@ func (l *Locations) memory(prefix string, skip int, into map[string]string, fiel
 	}
 	return controlstore.Memory{Prefix: prefix, What: "locations",
 		Load: func(it kv.Iterator, _ kv.Index) error {
+			var rows []kv.KV
+			for ok := it.First(); ok; ok = it.Next() {
+				rows = append(rows, kv.KV{Key: bytes.Clone(it.Key()), Value: bytes.Clone(it.Value())})
+			}
+			if err := it.Close(); err != nil {
+				return err
+			}
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			clear(into)
-			for ok := it.First(); ok; ok = it.Next() {
-				set(it.Key(), it.Value())
+			for _, row := range rows {
+				set(row.Key, row.Value)
 			}
 			l.notify()
 			return nil

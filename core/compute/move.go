@@ -111,6 +111,9 @@ func (s *Service) FailMove(ctx context.Context, seen *Instance, why string) erro
 		if err != nil || i.MoveTo == "" {
 			return false, err
 		}
+		if err := c.loadHosts(); err != nil {
+			return false, err
+		}
 		i.MoveError = why
 		if to := c.host(i.MoveTo); to == nil || !to.Up || to.Silent { // no reason to stop a guest
 			return true, c.cancelMove(i)

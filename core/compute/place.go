@@ -1,10 +1,12 @@
 package compute
 
 import (
+	"errors"
 	"math"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/schedule"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // rooms returns the hosts on which an instance has processors and memory reserved. i may be nil.
@@ -39,6 +41,9 @@ func without(all, some []string) []string {
 // and their assignments.
 func (c *change) place(before, after *Instance) error {
 	for _, id := range without(after.rooms(), before.rooms()) {
+		if err := c.loadHosts(); err != nil {
+			return err
+		}
 		h := c.host(id)
 		if h == nil {
 			return noCapacity(after, "its host is gone")
@@ -97,13 +102,13 @@ func (c *change) pickHost(i *Instance) error {
 // reserve reserves capacity for an instance on a host that has its disks, even if that is cordoned. It fails if the host is
 // among apart.
 func (c *change) reserve(i *Instance, host string, apart []string) error {
-	h := c.host(host)
-	if h == nil {
-		return noCapacity(i, "its host is gone")
-	}
 	r, err := c.requirements(i)
 	if err != nil {
 		return err
+	}
+	h := c.host(host)
+	if h == nil {
+		return noCapacity(i, "its host is gone")
 	}
 	open := *h
 	open.Cordoned, r.Apart = false, apart
@@ -118,8 +123,10 @@ func (c *change) reserve(i *Instance, host string, apart []string) error {
 // copied then.
 func (c *change) placeStart(i *Instance) error {
 	own, err := getHost(c.v, i.Host)
-	if err != nil {
+	if errors.Is(err, kv.ErrNotFound) {
 		return noCapacity(i, "its host is gone")
+	} else if err != nil {
+		return err
 	}
 	r, err := c.requirements(i)
 	if err != nil {

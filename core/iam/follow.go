@@ -17,6 +17,9 @@ func (s *Service) load(it kv.Iterator, _ kv.Index) error {
 			return err
 		}
 	}
+	if err := it.Close(); err != nil {
+		return err
+	}
 	dir.compile()
 	s.mu.Lock()
 	defer s.mu.Unlock()

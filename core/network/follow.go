@@ -17,6 +17,9 @@ func (s *Service) load(it kv.Iterator, index kv.Index) error {
 			return err
 		}
 	}
+	if err := it.Close(); err != nil {
+		return err
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.state = st

@@ -145,6 +145,16 @@ func (s *Service) checkBucketExists(ctx context.Context, b *bucket) error {
 	return err
 }
 
+// checkInView is like checkBucketExists, for the time of a view.
+func (s *Service) checkInView(v kv.View, b *bucket) error {
+	_, err := v.Get(b.stateRow)
+	if errors.Is(err, kv.ErrNotFound) {
+		s.buckets.drop(b.Name)
+		return noSuchBucket(b.Name)
+	}
+	return err
+}
+
 // isStale reports whether b is outdated. If the bucket does not exist any more, it returns an error.
 func (s *Service) isStale(ctx context.Context, b *bucket) (bool, error) {
 	v, err := s.kv.Get(ctx, b.shard, b.stateRow)

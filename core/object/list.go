@@ -51,8 +51,8 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 		return nil, err
 	}
 	defer view.Close()
-	if _, err := view.Get(b.stateRow); err != nil {
-		return nil, s.checkBucketExists(ctx, b)
+	if err := s.checkInView(view, b); err != nil {
+		return nil, err
 	}
 	page := &ListPage{Region: b.Region}
 	if max == 0 {

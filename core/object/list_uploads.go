@@ -32,8 +32,8 @@ func (s *Service) listUploads(ctx context.Context, who *iam.Principal, in *ListU
 		return nil, err
 	}
 	defer view.Close()
-	if _, err := view.Get(b.stateRow); err != nil {
-		return nil, s.checkBucketExists(ctx, b)
+	if err := s.checkInView(view, b); err != nil {
+		return nil, err
 	}
 	page := &ListUploadsPage{}
 	max := min(in.Max, MaxListKeys)

@@ -84,8 +84,8 @@ func (s *Service) listVersions(ctx context.Context, who *iam.Principal, in *List
 		return nil, err
 	}
 	defer view.Close()
-	if _, err := view.Get(b.stateRow); err != nil {
-		return nil, s.checkBucketExists(ctx, b)
+	if err := s.checkInView(view, b); err != nil {
+		return nil, err
 	}
 	if l.max == 0 {
 		return l.page, nil

@@ -1,0 +1,40 @@
+package object_test
+
+import (
+	"testing"
+
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
+)
+
+// Wherever a listing loses its view, it fails as unavailable.
+func TestListingsThatLoseTheirView(t *testing.T) {
+	store := new(kvtest.Lossy)
+	w := newWorld(t, func(c *object.Config) { store.Store, c.Store = c.Store, store })
+	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
+	must(t, err)
+	for name, list := range map[string]func() error{
+		"objects": func() error { _, err := w.List(ctx, alice, &object.ListInput{Bucket: "bkt", MaxKeys: 9}); return err },
+		"versions": func() error {
+			_, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 9})
+			return err
+		},
+		"uploads": func() error {
+			_, err := w.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 9})
+			return err
+		},
+	} {
+		for reads := 0; ; reads++ {
+			store.LoseAfter(reads)
+			err := list()
+			if !store.Lost() {
+				must(t, err)
+				break
+			}
+			if errs.KindOf(err) != errs.Unavailable {
+				t.Errorf("%s, after %d reads: %v", name, reads, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,68 @@
+package kvtest
+
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Lossy is a store whose views can lose their server, as those of a compute-only member do. The zero value of its own fields loses
+// nothing.
+type Lossy struct {
+	kv.Store
+	left atomic.Int64 // reads up to and including the one that fails
+}
+
+// LoseAfter lets some reads of views succeed. The next one fails with kv.ErrUnavailable, and so do all later ones of its view.
+func (l *Lossy) LoseAfter(reads int) { l.left.Store(int64(reads) + 1) }
+
+// Lost reports whether that has happened. If not, it no longer will.
+func (l *Lossy) Lost() bool { return l.left.Swap(0) <= 0 }
+
+// View implements kv.Store.
+func (l *Lossy) View(ctx context.Context, s kv.Shard) (kv.View, error) {
+	v, err := l.Store.View(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return &lossyView{View: v, store: l}, nil
+}
+
+type lossyView struct {
+	kv.View
+	store *Lossy
+	lost  atomic.Bool
+}
+
+func (v *lossyView) read() bool {
+	if v.store.left.Add(-1) == 0 {
+		v.lost.Store(true)
+	}
+	return !v.lost.Load()
+}
+
+func (v *lossyView) Get(key []byte) (kv.Value, error) {
+	if !v.read() {
+		return kv.Value{}, kv.ErrUnavailable
+	}
+	return v.View.Get(key)
+}
+
+func (v *lossyView) Scan(o kv.ScanOptions) kv.Iterator { return lossyIterator{v.View.Scan(o), v} }
+
+type lossyIterator struct {
+	kv.Iterator
+	view *lossyView
+}
+
+func (it lossyIterator) First() bool            { return it.view.read() && it.Iterator.First() }
+func (it lossyIterator) Next() bool             { return it.view.read() && it.Iterator.Next() }
+func (it lossyIterator) SeekGE(key []byte) bool { return it.view.read() && it.Iterator.SeekGE(key) }
+
+func (it lossyIterator) Close() error {
+	if err := it.Iterator.Close(); err != nil || !it.view.lost.Load() {
+		return err
+	}
+	return kv.ErrUnavailable
+}
