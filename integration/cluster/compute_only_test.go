@@ -37,6 +37,10 @@ func TestComputeOnlyMember(t *testing.T) {
 	_, err = m.CLI("cluster", "remove", "nobody")
 	refused(t, err, `there is no member "nobody"`)
 
+	must(t, a.Stop(t.Context()))
+	must(t, a.serve("--cluster-address", a.ip+":9102"))
+	m.check(14)
+
 	b := m.add() // by its token
 	c, d := b.add(), b.add()
 	m.settle()

@@ -2,6 +2,8 @@ package hosts_test
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -19,6 +21,16 @@ func (g *guest) checks(t testing.TB) string {
 		text += " " + string(e.Code)
 	}
 	return text
+}
+
+// readiness returns what /readyz says.
+func (h *host) readiness(t testing.TB) string {
+	resp, err := http.Get(h.Admin + "/readyz")
+	must(t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	must(t, err)
+	return string(text)
 }
 
 func awaitText(t testing.TB, want string, get func(testing.TB) string) {
@@ -108,6 +120,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 
 	// An instance without a mirror waits for its host, until that is given up.
 	c.powerCut(t)
+	awaitText(t, "member "+c.name+" at "+c.ip+":9002 does not answer", r.hosts[0].readiness)
 	awaitText(t, "running impaired", on[c].checks)
 	r.launch(t, nil).await(t, "running")
 	r.cluster(t, "remove", "--force", c.name)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -19,6 +20,47 @@ func (n *Node) startRemote(seeds []string) {
 	if last, err := ReadRoster(n.life, n.store.Store); err == nil && len(last.Members) > 0 {
 		n.adopt(last)
 	}
+	n.Handle(peer.Servers, n.serveServers)
+}
+
+// Up reports whether a member answers. Of other compute-only members, which it does not ping, such a member knows that from
+// its server.
+func (n *Node) Up(id string) bool {
+	if r := n.store.remote.Load(); r != nil && id != n.ID() && r.Silent(id) {
+		if m := n.Roster().Find(id); m != nil && m.ComputeOnly {
+			return false
+		}
+	}
+	return n.Node.Up(id)
+}
+
+// servers is the part of a roster that a compute-only member needs to read the rest.
+type servers struct {
+	Revision kv.Index `json:"revision"`
+	Members  []Member `json:"members"`
+}
+
+// TellServers tells a compute-only member who has the store. All members that it knows may have been replaced, or have moved.
+func (n *Node) TellServers(ctx context.Context, id string) error {
+	n.refreshing.Lock()
+	request, _ := json.Marshal(servers{n.revision, n.Roster().Storing()}) // cannot fail
+	n.refreshing.Unlock()
+	_, err := n.Call(ctx, id, peer.Servers, request)
+	return err
+}
+
+func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]byte, error) {
+	var told servers
+	if err := json.Unmarshal(request, &told); err != nil {
+		return nil, err
+	}
+	n.refreshing.Lock()
+	defer n.refreshing.Unlock()
+	if told.Revision > n.revision {
+		known := slices.DeleteFunc(slices.Clone(n.Roster().Members), func(m Member) bool { return !m.ComputeOnly && m.State != Removed })
+		n.adopt(&Roster{Members: append(told.Members, known...)})
+	}
+	return nil, nil
 }
 
 // followRoster copies the roster now, and whenever it changes.
@@ -38,20 +80,21 @@ func (n *Node) followRoster(ctx context.Context) error {
 }
 
 func (n *Node) copyRoster(ctx context.Context) error {
-	latest, err := ReadRoster(ctx, n.store)
+	latest, revision, err := readRoster(ctx, n.store)
 	if err != nil {
 		return err
 	}
+	n.refreshing.Lock()
 	n.adopt(latest)
-	// A host must go on with a full disk. After a restart it may then need a member that it has known before.
+	n.revision = revision
+	n.refreshing.Unlock()
 	if err := ChangeRoster(ctx, n.store.Store, func(r *Roster) error { r.Members = latest.Members; return nil }); err != nil {
-		n.cfg.Logger.Warn("the list of members cannot be stored here", "err", err)
+		n.cfg.Logger.Warn("the list of members cannot be stored here", "err", err) // a host must go on with a full disk
 	}
 	return nil
 }
 
-// servers returns the ids of the members that compute-only ones may use.
-func (r *Roster) servers() (ids []string) {
+func (r *Roster) storingIDs() (ids []string) {
 	for _, m := range r.Storing() {
 		ids = append(ids, m.ID)
 	}

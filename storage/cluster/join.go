@@ -22,6 +22,8 @@ const (
 	maxNameLen     = 300
 )
 
+var errBadName = fmt.Errorf("%w: the id or the name of the machine is empty or too long", ErrRefused)
+
 // Token is what a machine needs to join.
 type Token struct {
 	Addresses []string // of members
@@ -109,6 +111,9 @@ func Join(ctx context.Context, t Token, self Member, region string) (a Admission
 			err = json.Unmarshal(answer, &a)
 			return a, err
 		}
+		if self.ComputeOnly && errors.Is(err, peer.RemoteError(errBadName.Error())) {
+			err = fmt.Errorf("%w; a member of a version without compute-only members says so too: upgrade it", err)
+		}
 		if !errors.Is(failure, err) {
 			failure = errors.Join(failure, err)
 		}
@@ -140,7 +145,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		*m = *a.ComputeOnly
 	}
 	if m.State = Joining; m.ID == "" || m.Name == "" || max(len(m.ID), len(m.Name), len(m.Address), len(m.Zone)) > maxNameLen {
-		return nil, fmt.Errorf("%w: the id or the name of the machine is empty or too long", ErrRefused)
+		return nil, errBadName
 	}
 	defer n.Refresh()
 	if c.Member() == m.ID {

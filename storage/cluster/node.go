@@ -217,7 +217,7 @@ func (n *Node) adopt(r *Roster) {
 	if e := n.store.Engine(); e != nil {
 		e.SetMembers(r.roles())
 	} else {
-		n.store.remote.Load().SetServers(r.servers())
+		n.store.remote.Load().SetServers(r.storingIDs())
 	}
 	n.roster.Store(r)
 }

@@ -43,7 +43,8 @@ const (
 	Migrate Method = 11 // a running machine
 	Records Method = 12 // the store, for a member without a replica
 	Command Method = 13 // a command for the cluster, from such a member
-	methods        = 14
+	Servers Method = 14 // tells such a member the addresses of those that have the store
+	methods        = 15
 )
 
 // Pings says how closely a node watches a member.
@@ -179,6 +180,18 @@ func (n *Node) link(id string) *link {
 func (n *Node) Up(id string) bool {
 	l := n.link(id)
 	return id == n.cfg.ID || l != nil && !l.down.Load()
+}
+
+// Down returns the members that have not answered the last ping.
+func (n *Node) Down() (ids []string) {
+	n.mu.RLock()
+	defer n.mu.RUnlock()
+	for id, l := range n.links {
+		if l.down.Load() {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // Call sends a request and returns the answer.

@@ -90,7 +90,7 @@ func (b *backend) runTask(ctx context.Context, name string) (map[string]int64, e
 			"copies": r.Blobs, "bytes": r.Bytes, "corrupt": r.Corrupt, "repaired": r.Repaired,
 			"unrepairable": r.Unrepairable, "unreadable": r.Unreadable,
 		}
-		if err == nil && !b.store.Alone() {
+		if err == nil && b.store.Engine() != nil {
 			counts["shardsDiffering"], err = (*Server)(b).compareReplicas(ctx)
 		}
 		return counts, err

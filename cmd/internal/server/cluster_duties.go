@@ -26,6 +26,7 @@ type report struct {
 	Started  int64  `json:"started"`           // differs after a restart
 	Failure  string `json:"failure,omitempty"` // of its store
 	Unmended int64  `json:"unmended"`          // grows when it cannot make a copy that is missing
+	CutOff   bool   `json:"cutOff,omitempty"`  // it is compute-only, and a member that has the store does not answer it
 
 	// Only the coordinator knows how many copies are missing or misplaced in a version of the ring.
 	Ring    uint64 `json:"ring,omitempty"`
@@ -39,6 +40,9 @@ func (s *Server) report() report {
 		r.Failure = err.Error()
 	} else if slices.ContainsFunc(s.shards(), func(s replicated.ShardStatus) bool { return s.Outdated }) {
 		r.Failure = "started from an older copy of its folder; it does not vote until it has caught up"
+	}
+	if n := s.member.node.Load(); s.member.computeOnly {
+		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m cluster.Member) bool { return !n.Up(m.ID) })
 	}
 	if e := s.store.Engine(); e != nil && e.Leads(kv.Control) && !s.repairer.PassDue() && s.member.watching.Load() {
 		r.Ring, r.Pending = c.PassVersion.Load(), c.Misplaced.Load()
@@ -71,8 +75,11 @@ func (s *Server) reports(ctx context.Context, members []cluster.Member) map[stri
 			var r report
 			if text, err := n.Call(ctx, m.ID, peer.Status, nil); err == nil && json.Unmarshal(text, &r) == nil {
 				mu.Lock()
-				defer mu.Unlock()
 				all[m.ID] = r
+				mu.Unlock()
+			}
+			if m.ComputeOnly && !s.member.computeOnly && (r.Started == 0 || r.CutOff) {
+				_ = n.TellServers(ctx, m.ID) // again with the next report
 			}
 		})
 	}

@@ -17,7 +17,7 @@ const (
 	opIndex  = 3 // -> index
 	opView   = 4 // -> index; then the call goes on with frames of opGet and opScan, without a shard, until an empty one
 	opScan   = 5 // see scan
-	opEvents = 6 // index, milliseconds to wait -> leader of the control shard, events
+	opEvents = 6 // index, milliseconds to wait -> leader of the control shard, members that do not answer, events
 )
 
 // pageLen is the size after which an answer gets no further row or event.

@@ -241,6 +241,9 @@ func TestLostServer(t *testing.T) {
 		if _, err := v.Get([]byte("n")); !errors.Is(err, kv.ErrUnavailable) {
 			t.Fatalf("view: %v", err)
 		}
+		if err := v.Close(); !errors.Is(err, kv.ErrUnavailable) {
+			t.Fatalf("close of the view: %v", err)
+		}
 	})
 }
 

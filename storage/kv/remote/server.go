@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -14,10 +15,11 @@ import (
 
 // Serve lets other members use a replica. If a read waits longer than patience for a majority, its caller tries another server.
 func Serve(node *peer.Node, store *replicated.Store, patience time.Duration) {
-	node.Handle(peer.Records, server{store, patience}.serve)
+	node.Handle(peer.Records, server{node, store, patience}.serve)
 }
 
 type server struct {
+	node     *peer.Node
 	store    *replicated.Store
 	patience time.Duration
 }
@@ -109,7 +111,8 @@ func (sv server) events(ctx context.Context, s kv.Shard, after kv.Index, wait ti
 	} else {
 		err = unable(err)
 	}
-	m := slices.Grow(success().Bytes([]byte(sv.store.Leader(kv.Control))), size)
+	m := success().Bytes([]byte(sv.store.Leader(kv.Control))).Bytes([]byte(strings.Join(sv.node.Down(), " ")))
+	m = slices.Grow(m, size)
 	for _, e := range events {
 		m = appendEvent(m, e)
 	}

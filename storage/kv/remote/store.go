@@ -19,6 +19,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -43,6 +44,8 @@ type Store struct {
 	servers servers
 	feeds   []*feed // by shard
 
+	silent atomic.Pointer[[]string]
+
 	commits, conflicts atomic.Uint64
 	views, watchers    atomic.Int64
 
@@ -55,6 +58,7 @@ var _ kv.Store = (*Store)(nil)
 // Open returns a store. It makes no call yet.
 func Open(cfg Config) *Store {
 	st := &Store{cfg: cfg, servers: servers{node: cfg.Node}}
+	st.silent.Store(new([]string))
 	st.life, st.end = context.WithCancel(context.Background())
 	for s := range kv.Shard(cfg.Shards) {
 		st.feeds = append(st.feeds, newFeed(st, s))
@@ -64,6 +68,9 @@ func Open(cfg Config) *Store {
 
 // SetServers says which members have replicas.
 func (st *Store) SetServers(ids []string) { st.servers.set(ids) }
+
+// Silent reports whether a member did not answer the server when that last sent events.
+func (st *Store) Silent(id string) bool { return slices.Contains(*st.silent.Load(), id) }
 
 // check returns an error if a call must not begin.
 func (st *Store) check(ctx context.Context, s kv.Shard) error {
@@ -121,13 +128,17 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 		return res, err
 	}
 	m := replicated.AppendBatch(request(opCommit, s), b)
+	full := map[string]bool{}
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
 		answer, err := st.cfg.Node.Call(ctx, server, peer.Records, m)
 		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && !refused && !errors.Is(err, peer.ErrUnreachable) {
 			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, err)
 		}
 		d, err := decodeAnswer(answer, err)
-		if err != nil {
+		if errors.Is(err, kv.ErrNoSpace) && !full[server] { // a server judges by its own disk
+			full[server] = true
+			return fmt.Errorf("%w: %v", errTryAnother, err)
+		} else if err != nil {
 			return err
 		}
 		index, cond := kv.Index(d.Uint()), d.Uint()

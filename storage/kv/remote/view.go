@@ -97,20 +97,21 @@ func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
 	return &iterator{v: v, bounds: kv.ScanOptions{Lower: bytes.Clone(o.Lower), Upper: bytes.Clone(o.Upper)}, at: -1}
 }
 
-// Close never fails: what was read stays true, and a server that is lost has no snapshot.
+// Close returns the error of a read that has lost the server, in case its caller has taken that for a missing key.
 func (v *view) Close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.cancel == nil {
 		return nil
 	}
+	failed := v.err
 	if _, err := v.exchange(nil); err == nil {
 		v.conn.Release()
 	}
 	v.cancel()
 	v.cancel, v.err = nil, kv.ErrClosed
 	v.st.views.Add(-1)
-	return nil
+	return failed
 }
 
 type row struct {

@@ -3,6 +3,7 @@ package remote
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -60,6 +61,7 @@ func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (ev
 			return err
 		}
 		f.st.servers.prefer(string(d.Bytes()))
+		f.st.silent.Store(new(strings.Fields(string(d.Bytes()))))
 		for len(d.Rest) > 0 {
 			events = append(events, decodeEvent(d))
 		}
