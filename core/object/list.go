@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -36,8 +37,8 @@ func (s *Service) List(ctx context.Context, who iam.Principal, in *ListInput) (*
 func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (*ListPage, error) {
 	b, err := s.bucket(ctx, in.Bucket)
 	if err != nil {
-		_, err = s.authorizeBucket(ctx, who, actListBucket, in.Bucket, "")
-		return nil, err
+		_, denied := s.authorizeBucket(ctx, who, actListBucket, in.Bucket, "")
+		return nil, cmp.Or(denied, err)
 	}
 	if err := s.allowList(ctx, who, actListBucket, b, in.Prefix, in.Delimiter, in.MaxKeys); err != nil {
 		return nil, err

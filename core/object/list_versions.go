@@ -2,6 +2,7 @@ package object
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -65,8 +66,8 @@ func (s *Service) ListVersions(ctx context.Context, who iam.Principal, in *ListV
 func (s *Service) listVersions(ctx context.Context, who *iam.Principal, in *ListVersionsInput) (*ListVersionsPage, error) {
 	b, err := s.bucket(ctx, in.Bucket)
 	if err != nil {
-		_, err = s.authorizeBucket(ctx, who, actListVersions, in.Bucket, "")
-		return nil, err
+		_, denied := s.authorizeBucket(ctx, who, actListVersions, in.Bucket, "")
+		return nil, cmp.Or(denied, err)
 	}
 	if err := s.allowList(ctx, who, actListVersions, b, in.Prefix, in.Delimiter, in.MaxKeys); err != nil {
 		return nil, err
