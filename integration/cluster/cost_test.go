@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"flag"
 	"fmt"
 	"maps"
@@ -35,7 +36,6 @@ func load(b *testing.B, members []*member, clients, n int, request func(i int) w
 			defer client.Close()
 			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
 				r := request(i)
-				r.SHA256 = wire.UnsignedPayload
 				if reply, err := client.Do(&r); err != nil || reply.Status != 200 {
 					b.Errorf("%s %s: %v, %v", r.Method, r.Path, reply, err)
 					return
@@ -47,8 +47,17 @@ func load(b *testing.B, members []*member, clients, n int, request func(i int) w
 }
 
 func onKeys(method string, keys int, content []byte) func(int) wire.Request {
+	sum := fmt.Sprintf("%x", sha256.Sum256(content))
 	return func(i int) wire.Request {
-		return wire.Request{Method: method, Path: fmt.Sprint("/data/", i%keys), Body: content}
+		return wire.Request{Method: method, Path: fmt.Sprint("/data/", i%keys), Body: content, SHA256: sum}
+	}
+}
+
+func unsigned(request func(int) wire.Request) func(int) wire.Request {
+	return func(i int) wire.Request {
+		r := request(i)
+		r.SHA256 = wire.UnsignedPayload
+		return r
 	}
 }
 
@@ -64,12 +73,12 @@ func usage(b *testing.B, members []*member) (sum harness.Usage) {
 }
 
 // BenchmarkCost compares the CPU time of three members together with that of a server that is alone. Clients are spread over
-// the members. A process with fewer clients wakes more often for each request, so reads are measured in two more ways: with
+// the members, and sign their bodies as those of "make bench" do. A process with fewer clients wakes more often for each request, so reads are measured in two more ways: with
 // all clients on one member after the other, and spread over three unrelated servers.
 func BenchmarkCost(b *testing.B) {
 	x, y, z := three(b)
 	sides := [][]*member{{alone(b)}, {x, y, z}, {alone(b), alone(b), alone(b)}}
-	small := onKeys("PUT", 10_000, harness.Bytes(1, 4<<10))
+	small, large := onKeys("PUT", 10_000, harness.Bytes(1, 4<<10)), onKeys("PUT", 2, harness.Bytes(1, 64<<20))
 	b.Run("idle", func(b *testing.B) {
 		time.Sleep(3 * time.Second)
 		before := usage(b, sides[1])
@@ -82,21 +91,21 @@ func BenchmarkCost(b *testing.B) {
 		load(b, []*member{m}, 33, 1000, small)
 	}
 	for _, row := range []struct {
-		name       string
-		clients, n int
-		request    func(int) wire.Request
+		name               string
+		clients, rounds, n int // the sides take turns, so that all meet the same noise
+		request            func(int) wire.Request
 	}{
-		{"PUT 4 KiB", 33, 24_000, small},
-		{"GET 4 KiB", 33, 72_000, onKeys("GET", 1000, nil)},
-		{"HEAD", 33, 72_000, onKeys("HEAD", 1000, nil)},
-		{"LIST", 3, 3600, func(int) wire.Request { return wire.Request{Method: "GET", Path: "/data", Query: "list-type=2"} }},
-		{"PUT 64 MiB", 2, 24, onKeys("PUT", 2, harness.Bytes(1, 64<<20))},
+		{"PUT 4 KiB", 33, 24, 2000, small},
+		{"GET 4 KiB", 33, 36, 8000, onKeys("GET", 1000, nil)},
+		{"HEAD", 33, 36, 12_000, onKeys("HEAD", 1000, nil)},
+		{"LIST", 3, 36, 400, func(int) wire.Request { return wire.Request{Method: "GET", Path: "/data", Query: "list-type=2"} }},
+		{"PUT 64 MiB", 2, 12, 2, large},
+		{"unsigned PUT 64 MiB", 2, 12, 2, unsigned(large)},
 	} {
 		b.Run(row.name, func(b *testing.B) {
-			const rounds = 12 // the sides take turns, so that all meet the same noise
-			n, writes := row.n/rounds, row.request(0).Method == "PUT"
+			n, writes := row.n, row.request(0).Method == "PUT"
 			took := map[string][]time.Duration{}
-			for round := range rounds {
+			for round := range row.rounds {
 				measure := func(name string, asked, counted []*member) {
 					before := usage(b, counted)
 					load(b, asked, row.clients, n, func(i int) wire.Request { return row.request(round*n + i) })
@@ -188,7 +197,9 @@ func BenchmarkJoin(b *testing.B) {
 	old := []*member{x, y, z}
 	x.fill(0, 0)
 	content := harness.Bytes(1, 1000)
-	load(b, old, 120, *objects, func(i int) wire.Request { return onKeys("PUT", *objects, contentOf(i, content))(i) })
+	load(b, old, 120, *objects, unsigned(func(i int) wire.Request {
+		return wire.Request{Method: "PUT", Path: fmt.Sprint("/data/", i), Body: contentOf(i, content)}
+	}))
 	b.Logf("filled after %v", b.Elapsed())
 	time.Sleep(3 * time.Second) // until the figures of all devices are new
 	b.Logf("before the join: %+v", x.settle().Members)
