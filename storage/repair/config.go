@@ -12,6 +12,7 @@ import (
 type Config struct {
 	ReplicateInterval time.Duration // between full passes; changes of the ring and damage start one at once
 	ReplicateRate     int64
+	MoveRate          int // copies a second between machines, of blobs that lack no copy; 0 is no limit
 	ReplicateParallel int // blobs copied concurrently, so that they share syncs
 
 	AuditInterval time.Duration
@@ -37,7 +38,7 @@ type Config struct {
 // DefaultConfig returns a configuration that leaves most of a disk's bandwidth to requests.
 func DefaultConfig() Config {
 	return Config{
-		ReplicateInterval: time.Hour, ReplicateRate: 200 << 20, ReplicateParallel: 8,
+		ReplicateInterval: time.Hour, ReplicateRate: 200 << 20, MoveRate: 1000, ReplicateParallel: 8,
 		AuditInterval: 24 * time.Hour, AuditRate: 20 << 20,
 		CollectInterval: 5 * time.Second, CollectBatch: 512,
 		OrphanInterval: 12 * time.Hour, OrphanGrace: 24 * time.Hour, OrphanRate: 1000,
@@ -57,7 +58,7 @@ func (c Config) Validate() error {
 			return fmt.Errorf("repair: config: %s %v is negative", name, d)
 		}
 	}
-	if c.ReplicateRate < 0 || c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 || c.CompactMinDead < 0 {
+	if c.ReplicateRate < 0 || c.MoveRate < 0 || c.AuditRate < 0 || c.CompactRate < 0 || c.OrphanRate < 0 || c.CompactMinDead < 0 {
 		return errors.New("repair: config: negative rate")
 	}
 	if c.ReplicateParallel < 1 || c.CollectBatch < 1 {

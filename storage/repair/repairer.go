@@ -27,7 +27,7 @@ type Repairer struct {
 
 	wakes, served atomic.Int64 // calls of Wake, and those before the last whole pass
 
-	replicateLimit, auditLimit, orphanLimit, compactLimit *limiter
+	replicateLimit, moveLimit, auditLimit, orphanLimit, compactLimit *limiter
 
 	locks  [256]sync.Mutex // of partitions
 	passes struct{ replicate, audit, collect, orphan, compact sync.Mutex }
@@ -66,7 +66,7 @@ func New(cfg Config, pool *blobpool.Pool, source Source, liveness Liveness) (*Re
 	}
 	r := &Repairer{
 		cfg: cfg, log: cfg.Logger, repeats: repeats{log: cfg.Logger}, pool: pool, source: source, liveness: liveness,
-		replicateLimit: newLimiter(cfg.ReplicateRate), auditLimit: newLimiter(cfg.AuditRate),
+		replicateLimit: newLimiter(cfg.ReplicateRate), moveLimit: newPacer(cfg.MoveRate), auditLimit: newLimiter(cfg.AuditRate),
 		orphanLimit: newLimiter(int64(cfg.OrphanRate)), compactLimit: newLimiter(cfg.CompactRate),
 		damage: make(chan blobpool.Damage, 1024), wake: make(chan struct{}, 1), auditWake: make(chan struct{}, 1),
 	}

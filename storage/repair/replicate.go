@@ -226,6 +226,11 @@ func (r *Repairer) fill(ctx context.Context, h holders, primaries, blind []blobr
 			missing++
 			continue
 		}
+		// A blob that only moves is safe meanwhile, so it gives way to requests.
+		if r.pool.Shared() && len(h.ids) >= len(primaries) && r.moveLimit.wait(ctx, 1) != nil {
+			missing++
+			continue
+		}
 		switch err := r.pushWithRetry(ctx, h.ref, h.ids, id); {
 		case err == nil:
 			copied++
