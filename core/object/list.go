@@ -59,6 +59,10 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 	if max == 0 {
 		return page, nil
 	}
+	query := pageQuery{b.ID, b.shard, view.Index(), in.Prefix, in.Delimiter, in.StartAfter, max}
+	if page := s.folders.get(query); page != nil {
+		return page, nil
+	}
 	l := lister{
 		prefix: []byte(in.Prefix), delimiter: []byte(in.Delimiter), after: []byte(in.StartAfter),
 		page: page, max: max, owners: owners{s: s, ctx: ctx, b: b},
@@ -76,6 +80,7 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 		return nil, err
 	}
 	l.finish()
+	s.folders.add(query, page)
 	return page, nil
 }
 

@@ -39,6 +39,7 @@ type Service struct {
 	orphans orphanCandidates
 	bodies  bodyPools
 	pages   sync.Pool // *pageBuffer
+	folders prefixPages
 	records sync.Pool // *record
 	quotas  accountQuotas
 	life    lifecycleWorker

@@ -261,7 +261,7 @@ type ListEntry struct {
 // ListPage is a page of a listing of objects.
 type ListPage struct {
 	Entries        []ListEntry
-	CommonPrefixes []string
+	CommonPrefixes []string // may be shared, so it must not be modified
 	Truncated      bool
 	Next           string // StartAfter for the next page: the last key or common prefix on this one
 	Region         string // of the bucket; "" is the default region of the server

@@ -1,0 +1,48 @@
+package object_test
+
+import (
+	"bytes"
+	"fmt"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/core/object"
+)
+
+// A listing of many folders that is repeated shows each change at once, and is not taken for another one.
+func TestRepeatedListingOfFolders(t *testing.T) {
+	w := newWorld(t)
+	put := func(bucket, key string) {
+		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: bucket, Key: key, Body: bytes.NewReader(nil)})
+		must(t, err)
+	}
+	for _, bucket := range []string{"one", "two"} {
+		_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: bucket})
+		must(t, err)
+		for n := range 100 {
+			put(bucket, fmt.Sprintf("%s%02d-x/k", bucket, n))
+		}
+	}
+	want := func(in object.ListInput, first string, count int) {
+		t.Helper()
+		for range 2 {
+			page, err := w.List(ctx, alice, &in)
+			must(t, err)
+			if got := page.CommonPrefixes; len(got) != count || got[0] != first || page.Truncated != (count == in.MaxKeys) || page.Next != got[count-1] {
+				t.Fatalf("%+v: %+v", in, page)
+			}
+			page.Release()
+		}
+	}
+	all := object.ListInput{Bucket: "one", Delimiter: "/", MaxKeys: 1000}
+	want(all, "one00-x/", 100)
+	want(object.ListInput{Bucket: "two", Delimiter: "/", MaxKeys: 1000}, "two00-x/", 100)
+	want(object.ListInput{Bucket: "one", Delimiter: "-", MaxKeys: 1000}, "one00-", 100)
+	want(object.ListInput{Bucket: "one", Delimiter: "/", MaxKeys: 50}, "one00-x/", 50)
+	want(object.ListInput{Bucket: "one", Delimiter: "/", MaxKeys: 1000, StartAfter: "one09-x/"}, "one10-x/", 90)
+	want(object.ListInput{Bucket: "one", Delimiter: "/", MaxKeys: 1000, Prefix: "one5"}, "one50-x/", 10)
+	put("one", "a/k")
+	want(all, "a/", 101)
+	_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "one", Key: "a/k"})
+	must(t, err)
+	want(all, "one00-x/", 100)
+}
