@@ -51,6 +51,7 @@ mirrors: ## mirrored volumes on three simulated hosts: snapshots, stale copies, 
 deaths: ## 100 deaths of simulated hosts under guests that write; see docs/hosts.md
 	$(GO) test -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s
 	$(GO) test -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 90 -hosts.lease 6s
+	$(GO) test -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
 	sh integration/hosts/mutants.sh
 
 damage: ## hurt the files of a store and of a data folder at thousands of places: nothing may be lost without a word
