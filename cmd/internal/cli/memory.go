@@ -42,7 +42,11 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 // followLiveHeap raises the memory limit while the server needs more, as with many devices, users or instances. Otherwise
 // the collector would run all the time, take half of the processors and free nothing.
 func followLiveHeap(configured int64, quit <-chan struct{}) {
-	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	samples := []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+	}
+	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
 	for limit := configured; ; {
 		select {
 		case <-quit:
@@ -50,8 +54,9 @@ func followLiveHeap(configured int64, quit <-chan struct{}) {
 		case <-time.After(time.Second):
 		}
 		metrics.Read(samples)
-		live := int64(samples[0].Value.Uint64() + samples[1].Value.Uint64())
-		if next := max(configured, live+live/5); next != limit {
+		// The limit also counts stacks, gaps between objects and the runtime's own tables. They must not take the room for garbage.
+		live, overhead := value(0), value(1)-value(2)-value(3)-value(4)
+		if next := max(configured, overhead+live+live/5); next != limit {
 			limit = next
 			debug.SetMemoryLimit(limit)
 		}
