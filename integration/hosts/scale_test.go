@@ -21,7 +21,7 @@ import (
 
 var (
 	instances = flag.Int("hosts.instances", 5000, "how many instances the benchmarks launch")
-	callers   = flag.Int("hosts.clients", 4, "clients that launch them")
+	callers   = flag.Int("hosts.clients", 16, "clients that launch them")
 	single    = flag.String("hosts.single", "", "binary for the single machine of BenchmarkManyInstances, such as an earlier version")
 )
 
