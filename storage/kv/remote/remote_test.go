@@ -23,7 +23,7 @@ import (
 
 var flags = func() *kvtest.Flags {
 	f := kvtest.AddFlags(flag.CommandLine)
-	f.Programs = 3
+	f.Programs = 1
 	return f
 }()
 

@@ -25,7 +25,7 @@ type feed struct {
 	shard    kv.Shard
 	turn     chan struct{}
 	expected atomic.Uint64 // somebody waits for the events up to this index
-	hurry    chan struct{} // tells that expected has grown
+	wake     chan struct{} // tells that expected has grown
 	fetched  time.Time     // guarded by turn
 
 	mu      sync.Mutex
@@ -34,7 +34,7 @@ type feed struct {
 }
 
 func newFeed(st *Store, s kv.Shard) *feed {
-	return &feed{st: st, shard: s, turn: make(chan struct{}, 1), hurry: make(chan struct{}, 1), grown: make(chan struct{})}
+	return &feed{st: st, shard: s, turn: make(chan struct{}, 1), wake: make(chan struct{}, 1), grown: make(chan struct{})}
 }
 
 func (f *feed) expect(index kv.Index) {
@@ -42,7 +42,7 @@ func (f *feed) expect(index kv.Index) {
 		have = f.expected.Load()
 	}
 	select {
-	case f.hurry <- struct{}{}:
+	case f.wake <- struct{}{}:
 	default:
 	}
 }
@@ -133,7 +133,7 @@ func (f *feed) pause(ctx context.Context, after kv.Index) {
 	defer t.Stop()
 	for f.expected.Load() <= uint64(after) {
 		select {
-		case <-f.hurry:
+		case <-f.wake:
 		case <-t.C:
 			return
 		case <-ctx.Done():
