@@ -30,6 +30,9 @@ func TestComputeOnlyMember(t *testing.T) {
 			t.Errorf("member %+v", s)
 		}
 	}
+	if status := m.cli("cluster", "status"); !strings.Contains(status, "One member has all data") {
+		t.Errorf("status:\n%s", status)
+	}
 	_, err := m.CLI("backup", "--keys", "none", t.TempDir())
 	refused(t, err, "compute-only member cannot")
 	_, err = m.CLI("ring", "add", t.TempDir())
@@ -38,6 +41,7 @@ func TestComputeOnlyMember(t *testing.T) {
 	refused(t, err, `there is no member "nobody"`)
 
 	must(t, a.Stop(t.Context()))
+	refused(t, a.serve("--compute-only"), "has a replica of the store")
 	must(t, a.serve("--cluster-address", a.ip+":9102"))
 	m.check(14)
 

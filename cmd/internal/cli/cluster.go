@@ -111,7 +111,7 @@ func printCluster(w io.Writer, c adminapi.Cluster) {
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "MEMBER\tADDRESS\tSTATE\tVOTES\tLEADS\tDEVICES\tBLOBS\tVERSION\tHEALTH")
-	away := false
+	away, storing := false, len(c.Members)
 	for _, m := range c.Members {
 		health := "up"
 		if !m.Up {
@@ -121,6 +121,7 @@ func printCluster(w io.Writer, c adminapi.Cluster) {
 		}
 		if m.ComputeOnly {
 			m.State += ", compute-only"
+			storing--
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%v\t%d\t%s\t%s\n", m.Name, m.Address, m.State, m.Votes, m.Leads, m.Devices, m.Blobs, m.Version, health)
 	}
@@ -131,6 +132,8 @@ func printCluster(w io.Writer, c adminapi.Cluster) {
 		fmt.Fprintf(w, "This member answers no requests: %s\n", c.Problem)
 	case away:
 		fmt.Fprintln(w, "Stop no further member. Start the one that is away, or if it is lost: aureole cluster remove --force MEMBER")
+	case storing == 1:
+		fmt.Fprintln(w, "One member has all data, and requests fail while it is away. Join two more without --compute-only to change that.")
 	case c.PendingCopies < 0:
 		fmt.Fprintln(w, "Stop no member yet: the copies of blobs are being checked and completed.")
 	case c.PendingVotes > 0 || c.PendingCopies > 0:

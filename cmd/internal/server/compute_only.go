@@ -21,7 +21,9 @@ const commandTimeout = time.Minute
 func (s *Server) setRole(m *datadir.Membership) error {
 	s.member.computeOnly = m == nil && s.cfg.ComputeOnly || m != nil && m.ComputeOnly
 	switch {
-	case s.cfg.ComputeOnly && (m == nil && s.cfg.Join == "" || !s.member.computeOnly):
+	case s.cfg.ComputeOnly && !s.member.computeOnly:
+		return errors.New("compute-only: this member has a replica of the store; drain and remove it, then join with an empty folder")
+	case s.cfg.ComputeOnly && m == nil && s.cfg.Join == "":
 		return errors.New("compute-only: it is for a machine that joins a cluster with an empty folder; give --join too")
 	case s.member.computeOnly && len(s.cfg.Data) > 1:
 		return errors.New("compute-only: such a member has no devices, so it takes one --data folder")
