@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// A compute-only member is in no Raft group. It talks to the members that have the store, and to its like only when there is
-// work. Its own store has only a copy of the roster, by which it finds the others after a restart.
+// A compute-only member is in no Raft group. It talks to the members that have the store, and to other compute-only members
+// only when there is work. Its own store has only a copy of the roster, by which it finds the others after a restart.
 
 func (n *Node) startRemote(seeds []string) {
 	r := remote.Open(remote.Config{Node: n.Node, Shards: n.store.Shards(), Timeout: n.timeout()})
