@@ -136,6 +136,22 @@ func (s *Suite) testContexts(t *testing.T) {
 	for range m.d.Watch(ctx) { // until the channel is closed
 	}
 	m.want(hypervisor.StateOff)
+
+	// Calls that end halfway. The race detector tells if one still writes to what it has returned.
+	for i := range 200 {
+		for name, call := range map[string]func(context.Context) error{
+			"get":   func(ctx context.Context) error { _, err := m.d.Get(ctx, m.spec.Name); return err },
+			"list":  func(ctx context.Context) error { _, err := m.d.List(ctx); return err },
+			"disks": func(ctx context.Context) error { _, err := m.d.Disks(ctx, m.spec.Name); return err },
+		} {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Duration(i)*5*time.Microsecond)
+			err := call(ctx)
+			cancel()
+			if err != nil && !errors.Is(err, context.DeadlineExceeded) {
+				t.Fatalf("%s: error %v, want none or %v", name, err, context.DeadlineExceeded)
+			}
+		}
+	}
 }
 
 func (s *Suite) testPower(t *testing.T) {

@@ -136,7 +136,7 @@ func (d *Driver) Close() error {
 }
 
 // call calls fn with a connection. It adds the operation and the machine to an error and wraps one of the errors of
-// package hypervisor.
+// package hypervisor. After an error fn may still be running, so the caller must not read what fn writes.
 func (d *Driver) call(ctx context.Context, op, name string, fn func(*lv.Libvirt) error) error {
 	if err := d.pool.do(ctx, fn); err != nil {
 		if name != "" {
@@ -289,13 +289,13 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 func (d *Driver) Get(ctx context.Context, name string) (hypervisor.Machine, error) {
 	var m hypervisor.Machine
 	err := d.on(ctx, "get", name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
-		got, err := machine(l, dom)
-		if err == nil {
-			m = got
-		}
+		m, err = machine(l, dom)
 		return err
 	})
-	return m, err
+	if err != nil {
+		return hypervisor.Machine{}, err
+	}
+	return m, nil
 }
 
 // inactive returns the description for the next start of a machine, and live that of the present run.

@@ -53,7 +53,7 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 		return nil
 	})
 	if err != nil {
-		return h, err
+		return host{}, err
 	}
 	var caps libvirtxml.Caps
 	if err := caps.Unmarshal(text); err != nil {

@@ -59,7 +59,10 @@ func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, erro
 		s = got
 		return nil
 	})
-	return s, err
+	if err != nil {
+		return hypervisor.Stats{}, err
+	}
+	return s, nil
 }
 
 func number(v any) (uint64, bool) {
