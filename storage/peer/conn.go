@@ -40,6 +40,8 @@ type Conn struct {
 	header  [headerLen]byte
 	ctx     context.Context
 	unbind  func() bool
+
+	idleSince time.Time // guarded by link.mu
 }
 
 // corked is below TLS, and gives the records of a large frame few system calls.
@@ -108,7 +110,7 @@ func (c *Conn) broken(err error) error {
 		return c.ctx.Err()
 	}
 	if c.link != nil {
-		c.link.closeIdle()
+		c.link.closeIdle(0) // the member may have been restarted, and then the others are broken too
 	}
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,8 @@ import (
 const (
 	// maxIdle is the number of unused connections that are kept per member.
 	maxIdle = 128
+	// idleTimeout is how long an unused connection is kept. Each takes a goroutine and buffers at the other end.
+	idleTimeout = 30 * time.Second
 	// maxDials is the number of connections to a member that are made at a time. When a member is back, all groups call it at
 	// once. A handshake for each would make calls time out on a busy machine, which closes their connections again.
 	maxDials = 4
@@ -34,7 +37,7 @@ type link struct {
 
 	mu   sync.Mutex
 	all  map[*Conn]bool
-	idle []*Conn
+	idle []*Conn // the oldest first
 }
 
 func (n *Node) newLink(id, address string) *link {
@@ -58,6 +61,7 @@ func (l *link) watch() {
 			}
 			continue
 		}
+		l.closeIdle(idleTimeout)
 		err := l.ping()
 		pause := l.n.cfg.Timeout / 8
 		switch was := l.down.Swap(err != nil); {
@@ -95,7 +99,7 @@ func (l *link) rest() bool {
 	for stale := time.After(l.n.cfg.Timeout); ; {
 		select {
 		case <-stale:
-			l.closeIdle()
+			l.closeIdle(0)
 		case <-l.wake:
 			return true
 		case <-l.life.Done():
@@ -227,6 +231,7 @@ func (l *link) release(c *Conn, reuse bool) {
 		select {
 		case l.freed <- c:
 		default:
+			c.idleSince = time.Now()
 			l.idle = append(l.idle, c)
 		}
 		return
@@ -235,15 +240,16 @@ func (l *link) release(c *Conn, reuse bool) {
 	_ = c.raw.Close()
 }
 
-// closeIdle is called when a connection has broken. The member may have been restarted, and then the others are broken too.
-func (l *link) closeIdle() {
+// closeIdle closes the connections that have been unused for at least d.
+func (l *link) closeIdle(d time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, c := range l.idle {
-		delete(l.all, c)
-		_ = c.raw.Close()
+	n := 0
+	for ; n < len(l.idle) && time.Since(l.idle[n].idleSince) >= d; n++ {
+		delete(l.all, l.idle[n])
+		_ = l.idle[n].raw.Close()
 	}
-	l.idle = nil
+	l.idle = slices.Delete(l.idle, 0, n)
 }
 
 func (l *link) closeAll() {

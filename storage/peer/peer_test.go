@@ -147,3 +147,45 @@ func TestCallersWithLessTimeThanAHandshakeGetThrough(t *testing.T) {
 		}
 	})
 }
+
+func TestUnusedConnectionsAreClosed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network peertest.Network
+		a, aerr := network.Node("a", time.Second)
+		b, berr := network.Node("b", time.Second)
+		if err := errors.Join(aerr, berr); err != nil {
+			t.Fatal(err)
+		}
+		defer a.Close()
+		defer b.Close()
+		var seen sync.Map
+		var made atomic.Int32
+		b.Handle(peer.Store, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
+			if _, old := seen.LoadOrStore(c, true); !old {
+				made.Add(1)
+			}
+			time.Sleep(100 * time.Millisecond)
+			return nil, nil
+		})
+		a.SetMembers(map[string]string{"b": "b"}, nil)
+		// Pings keep one connection in use.
+		for _, step := range []struct {
+			pause       time.Duration
+			least, most int32
+		}{{0, 20, 20}, {20 * time.Second, 0, 1}, {40 * time.Second, 19, 20}} {
+			time.Sleep(step.pause)
+			var all sync.WaitGroup
+			for range 20 {
+				all.Go(func() {
+					if _, err := a.Call(t.Context(), "b", peer.Store, nil); err != nil {
+						t.Error(err)
+					}
+				})
+			}
+			all.Wait()
+			if n := made.Swap(0); n < step.least || n > step.most {
+				t.Errorf("20 calls after %v have made %d connections, want %d to %d", step.pause, n, step.least, step.most)
+			}
+		}
+	})
+}
