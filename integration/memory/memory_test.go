@@ -170,6 +170,14 @@ func TestSlowUploads(t *testing.T) {
 	if u.PeakRSS > limit*mib {
 		t.Errorf("peak memory %d MiB, want at most %d", u.PeakRSS/mib, limit)
 	}
+	for i := range clients {
+		if got := do(t, c, &wire.Request{Method: "GET", Path: fmt.Sprintf("/%s/%d", bucket, i)}, 200); !bytes.Equal(got.Body, body) {
+			t.Errorf("upload %d has other bytes", i)
+		}
+	}
+	if r, err := s.Scrub(); err != nil || r.Corrupt+r.Unreadable > 0 || r.Copies < clients {
+		t.Errorf("scrub: %+v, %v", r, err)
+	}
 }
 
 // upload sends r without the copy of the body that wire.Client makes.

@@ -19,6 +19,9 @@ const (
 // there may be many slow clients. Further readers get buffers of four blocks.
 const maxRuns = 64
 
+// maxWriters is the number of writers after which those of large blobs get a buffer of only one block.
+const maxWriters = 64
+
 type buffer struct {
 	p    []byte
 	wake chan bool // for group commit

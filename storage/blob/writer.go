@@ -110,6 +110,13 @@ func (d *Device) unclaim(id blobref.ID) {
 	d.writing.Unlock()
 }
 
+// writers returns the number of blobs that are being written.
+func (d *Device) writers() int {
+	d.writing.Lock()
+	defer d.writing.Unlock()
+	return len(d.writing.ids)
+}
+
 // newWriter begins a region in the buffer. It does not retain the back reference.
 func (d *Device) newWriter(h header) (*Writer, error) {
 	w := &Writer{d: d, head: h, region: h.region(), seed: blockSeed(h.id)}
@@ -117,10 +124,13 @@ func (d *Device) newWriter(h header) (*Writer, error) {
 		return nil, fmt.Errorf("%w: %d bytes, a segment takes %d", ErrTooLarge, h.size, d.opts.SegmentSize)
 	}
 	w.crc = blockStart(w.seed, 0)
+	size := min(w.region, fourBlocks)
 	if h.size > d.opts.SmallLimit {
-		w.class = large
+		if w.class = large; d.writers() > maxWriters {
+			size = oneBlock
+		}
 	}
-	w.buf = d.bufs.get(min(w.region, fourBlocks))
+	w.buf = d.bufs.get(size)
 	w.head.encode(w.buf.p)
 	w.n = int(h.len())
 	if w.class == small {

@@ -14,6 +14,8 @@ import (
 // Limits for a blob that is written to several devices. At most queueLen+2 chunks are in memory at a time.
 const (
 	chunkSize   = 256 << 10
+	shortChunk  = 64 << 10 // for the blobs beyond maxWhole: there may be thousands of slow clients
+	maxWhole    = 64
 	queueLen    = 4
 	directLimit = blob.DefaultSmallLimit // devices buffer blobs up to this size in memory, so the caller's goroutine writes all replicas
 )
@@ -26,14 +28,18 @@ type chunk struct {
 	users atomic.Int32
 	store *sync.Pool
 	n     int
-	data  [chunkSize]byte
+	data  []byte
 }
 
 // chunk returns an unused chunk.
 func (p *Pool) chunk() *chunk {
-	c, ok := p.chunks.Get().(*chunk)
+	store, size := &p.chunks, chunkSize
+	if p.fanouts.Load() > maxWhole {
+		store, size = &p.shortChunks, shortChunk
+	}
+	c, ok := store.Get().(*chunk)
 	if !ok {
-		c = &chunk{store: &p.chunks}
+		c = &chunk{store: store, data: make([]byte, size)}
 	}
 	c.n = 0
 	return c
@@ -67,6 +73,7 @@ type lane struct {
 
 func startFanout(w *Writer) *fanout {
 	f := &fanout{w: w}
+	w.p.fanouts.Add(1)
 	for _, r := range w.copies {
 		l := &lane{r: r, queue: make(chan *chunk, queueLen)}
 		f.lanes = append(f.lanes, l)
@@ -117,7 +124,7 @@ func (f *fanout) write(b []byte) error {
 		n := copy(f.cur.data[f.cur.n:], b)
 		f.cur.n += n
 		b = b[n:]
-		if f.cur.n == chunkSize {
+		if f.cur.n == len(f.cur.data) {
 			if err := f.flush(); err != nil {
 				return err
 			}
@@ -191,6 +198,7 @@ func (f *fanout) abort() {
 }
 
 func (f *fanout) close() {
+	f.w.p.fanouts.Add(-1)
 	for _, l := range f.lanes {
 		close(l.queue)
 	}

@@ -46,13 +46,14 @@ type Damage struct {
 
 // Pool stores blobs on the devices of a ring. All methods are safe for concurrent use.
 type Pool struct {
-	cfg    Config
-	log    *slog.Logger
-	view   atomic.Pointer[view]
-	damage atomic.Pointer[func(Damage)]
-	moves  atomic.Uint64 // number of calls of RemoveCopies
-	chunks sync.Pool
-	closed atomic.Bool
+	cfg                 Config
+	log                 *slog.Logger
+	view                atomic.Pointer[view]
+	damage              atomic.Pointer[func(Damage)]
+	moves               atomic.Uint64 // number of calls of RemoveCopies
+	chunks, shortChunks sync.Pool
+	fanouts             atomic.Int32 // that are being written
+	closed              atomic.Bool
 
 	mu         sync.Mutex     // serializes changes of view
 	background sync.WaitGroup // replicas of large blobs, commits after the quorum, and deletions of failed writes

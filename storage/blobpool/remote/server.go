@@ -16,6 +16,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -23,10 +24,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
+// maxChunks is the number of writes that get a whole chunk. When there are more, members send short frames.
+const maxChunks = 64
+
 type server struct {
 	acquire   func(blobref.DeviceID) (blobpool.Device, func(), bool)
 	chunks    sync.Pool
-	snapshots sync.Map // blobpool.Device by number
+	streams   atomic.Int32 // writes that receive frames
+	snapshots sync.Map     // blobpool.Device by number
 }
 
 // Serve answers calls for the local devices that acquire returns; see [blobpool.Pool.Acquire].
@@ -102,11 +107,16 @@ func (s *server) write(ctx context.Context, c *peer.Conn, dev blobpool.Device, r
 		_, refusal = w.Write(d.Rest)
 	}
 	if more {
-		buf := s.chunks.Get().(*chunk)
-		defer s.chunks.Put(buf)
+		var p []byte // grows to the size of the frames, unless it is a chunk
+		defer s.streams.Add(-1)
+		if s.streams.Add(1) <= maxChunks {
+			buf := s.chunks.Get().(*chunk)
+			defer s.chunks.Put(buf)
+			p = buf[:]
+		}
 		for more {
-			p, err := c.Receive(buf[:])
-			if err != nil {
+			var err error
+			if p, err = c.Receive(p); err != nil {
 				return nil, err
 			}
 			if more = len(p) > 0; more && refusal == nil {
