@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"syscall"
 	"testing"
 	"time"
 
@@ -21,10 +22,11 @@ func segments(t *testing.T, dir string) []string {
 	return files
 }
 
-// flip changes one bit in every few kilobytes of a file, in place.
+// flip changes one bit in every few kilobytes of a file. Like a disk that goes bad, it leaves the pages of the page cache as they are:
+// a socket may still hold some that the server has verified.
 func flip(t *testing.T, file string, every int64) {
 	t.Helper()
-	f, err := os.OpenFile(file, os.O_RDWR, 0)
+	f, err := os.OpenFile(file, os.O_RDWR|syscall.O_DIRECT, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,14 +35,19 @@ func flip(t *testing.T, file string, every int64) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	const size = 4096 // segments have whole pages
+	page, err := syscall.Mmap(-1, 0, size, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer syscall.Munmap(page)
 	rng := rand.New(rand.NewPCG(3, uint64(info.Size())))
-	var b [1]byte
-	for at := rng.Int64N(every); at < info.Size(); at += every/2 + rng.Int64N(every) {
-		if _, err := f.ReadAt(b[:], at); err != nil {
+	for at := rng.Int64N(every); at < info.Size()&^(size-1); at += every/2 + rng.Int64N(every) {
+		if _, err := f.ReadAt(page, at&^(size-1)); err != nil {
 			t.Fatal(err)
 		}
-		b[0] ^= 1 << rng.IntN(8)
-		if _, err := f.WriteAt(b[:], at); err != nil {
+		page[at%size] ^= 1 << rng.IntN(8)
+		if _, err := f.WriteAt(page, at&^(size-1)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -60,7 +67,7 @@ func truncate(t *testing.T, file string) {
 // TestDamageOfOneDevice hurts one of three devices in every way, while it serves and while it is down. Every read
 // stays right, and afterwards the hurt device alone can serve everything: it was really repaired.
 func TestDamageOfOneDevice(t *testing.T) {
-	s := harness.Start(t, harness.Options{Devices: 3})
+	s := harness.Start(t, harness.Options{Alone: true, Devices: 3})
 	makeBucket(t, s)
 	l := fill(t, s, 70)
 	hurt := s.Data[1]
@@ -179,7 +186,7 @@ func blobObjects(l *library) int {
 
 // TestDamageOfTheOnlyDevice has no other copy: reads are right or refused, and the damage is counted.
 func TestDamageOfTheOnlyDevice(t *testing.T) {
-	s := harness.Start(t, harness.Options{})
+	s := harness.Start(t, harness.Options{Alone: true})
 	makeBucket(t, s)
 	l := fill(t, s, 70)
 	c := &wire.Client{Target: l.target}

@@ -20,6 +20,7 @@ import (
 // Options are the options of a server. The zero value means one device and plain HTTP.
 type Options struct {
 	TLS       bool
+	Alone     bool          // the test is about a single machine, so AUREOLE_TEST_CLUSTER does not apply
 	Devices   int           // number of data folders; 0 means one
 	Replicas  int           // value of --replicas; 0 means the default
 	IP        string        // address to listen on; "" means 127.0.0.1
@@ -296,4 +297,5 @@ func (s *Server) SetData(dirs ...string) {
 		args = append(args, "--data", dir)
 	}
 	s.args, s.Data = args, dirs
+	s.opts.Env = slices.DeleteFunc(s.opts.Env, func(v string) bool { return strings.HasPrefix(v, "AUREOLE_JOIN=") }) // only for an empty folder
 }

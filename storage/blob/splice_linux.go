@@ -14,7 +14,8 @@ import (
 // First, a run of blocks is spliced from the segment file into a pipe. The pipe then refers to the pages in the page cache.
 // As long as it does, they cannot be evicted and read again from disk, and nothing writes to the pages of committed blobs.
 // Then the same range is read and verified, which uses the same pages. Only after that the pipe is sent to the socket. So
-// the data that is sent is the data that was verified.
+// the data that is sent is the data that was verified, whatever happens on the disk. But if another program overwrites a
+// segment, it also changes the pages that a socket has not sent yet.
 
 // pipeSize is enough for a run of blocks. A block may need one page more than its size, because it does not begin at the
 // start of a page.
