@@ -192,7 +192,7 @@ func TestUnderLoad(t *testing.T) {
 
 // TestBucket keeps the backups of a stopped server in a bucket of another one, without keys.
 func TestBucket(t *testing.T) {
-	s, vault := harness.Start(t, harness.Options{}), harness.Start(t, harness.Options{TLS: true})
+	s, vault := harness.Start(t, harness.Options{Alone: true}), harness.Start(t, harness.Options{TLS: true})
 	fill(t, s)
 	before := describe(t, client(t, s))
 	_, err := aureole(t, vault.AWSEnv(), "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none", "--endpoint-url", s.Endpoint)
@@ -314,7 +314,7 @@ func TestKilled(t *testing.T) {
 // Root may back up a server of another user while it runs. On the folder of a stopped one it would leave files that the server cannot link
 // into its snapshots, so that later backups lacked what is in them.
 func TestStoppedServerOfAnotherUser(t *testing.T) {
-	s := harness.Start(t, harness.Options{})
+	s := harness.Start(t, harness.Options{Alone: true})
 	const user = 65534
 	place := filepath.Join(t.TempDir(), "backups")
 	_, err := aureole(t, nil, "backup", place, "--data", s.Data[0], "--keys", "none")

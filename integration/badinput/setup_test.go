@@ -26,6 +26,9 @@ func start(t *testing.T) *suite {
 	u := &suite{T: t, server: s, Target: wire.Target{Endpoint: s.Endpoint, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}}
 	u.ok(&wire.Request{Method: "PUT", Path: "/" + bucket})
 	u.ok(&wire.Request{Method: "GET", Path: "/" + bucket})
+	if err := s.AwaitLeaders(); err != nil { // a leader has more goroutines
+		t.Fatal(err)
+	}
 	u.goroutines = u.countGoroutines()
 	return u
 }

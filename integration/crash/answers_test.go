@@ -157,7 +157,7 @@ func randomRanges(t *testing.T, target wire.Target, bodies map[string][]byte, rn
 // the log. What lies beside the damage can be had.
 func TestDamageBreaksTheAnswer(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
-		o.Args = []string{"--access-log", "errors"}
+		o.Alone, o.Args = true, []string{"--access-log", "errors"}
 		s := harness.Start(t, o)
 		makeBucket(t, s)
 		target := targetOf(s)

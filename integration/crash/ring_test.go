@@ -17,7 +17,7 @@ import (
 // any moment, and afterwards every object has all its copies on the devices that are left.
 func TestDevicesComeAndGo(t *testing.T) {
 	start := seed(t)
-	s := harness.Start(t, harness.Options{Devices: 3, Replicas: 2})
+	s := harness.Start(t, harness.Options{Alone: true, Devices: 3, Replicas: 2})
 	makeBucket(t, s)
 	l := fill(t, s, 60)
 

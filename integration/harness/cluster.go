@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,7 +58,7 @@ func (s *Server) Token() (string, error) {
 
 // inCluster starts two members if the environment asks for a cluster, and returns them with the options by which a third joins.
 func inCluster(t testing.TB, opts Options) (_ Options, others []*Server) {
-	if os.Getenv("AUREOLE_TEST_CLUSTER") == "" {
+	if opts.Alone || os.Getenv("AUREOLE_TEST_CLUSTER") == "" {
 		return opts, nil
 	}
 	env := append(opts.Env, "AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=2s")
@@ -76,6 +77,21 @@ func inCluster(t testing.TB, opts Options) (_ Options, others []*Server) {
 		others = append(others, s)
 	}
 	return opts, others
+}
+
+// AwaitLeaders waits until the server leads its share of the shards, if Start has made it a member of a cluster.
+func (s *Server) AwaitLeaders() error {
+	if len(s.others) == 0 {
+		return nil
+	}
+	_, err := s.ClusterWhen(2*time.Minute, func(c Cluster) bool {
+		var leads []int
+		for _, m := range c.Members {
+			leads = append(leads, m.Leads)
+		}
+		return c.Settled() && slices.Min(leads) > 0 && slices.Max(leads)-slices.Min(leads) <= 1
+	})
+	return err
 }
 
 // RestartAll stops and starts the server, and one after the other the members that Start has started with it.
