@@ -20,6 +20,8 @@ import (
 const (
 	maxFile = 4 << 20 // bounds a file, because it is read as a whole
 	maxOpen = 8       // files
+
+	maxKeptLine = 256 << 10 // size of the largest buffer that is reused
 )
 
 // Log has a folder for each account, of numbered files with one record per line. It is safe for concurrent use.
@@ -33,6 +35,7 @@ type Log struct {
 	number  int64              // of the newest file
 	open    map[string]*os.File
 	dirty   map[string]bool // paths of files and folders that are not synced
+	line    []byte          // buffer for the next record
 }
 
 type folder struct {
@@ -96,9 +99,9 @@ func (l *Log) Append(r *Record) error {
 	if _, err := strconv.ParseUint(r.Account, 10, 63); err != nil {
 		return fmt.Errorf("audit: account: %w", err)
 	}
-	line, err := r.marshal()
+	pieces, err := r.marshal()
 	if err == nil {
-		err = l.write(r.Account, append(line, '\n'))
+		err = l.write(r.Account, pieces)
 	}
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
@@ -106,7 +109,7 @@ func (l *Log) Append(r *Record) error {
 	return nil
 }
 
-func (l *Log) write(account string, line []byte) error {
+func (l *Log) write(account string, pieces [][]byte) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err := l.trim(); err != nil {
@@ -125,6 +128,13 @@ func (l *Log) write(account string, line []byte) error {
 	f, err := l.openFile(last.path)
 	if err != nil {
 		return err
+	}
+	line := l.line[:0]
+	for _, p := range pieces {
+		line = append(line, p...)
+	}
+	if line = append(line, '\n'); cap(line) <= maxKeptLine {
+		l.line = line
 	}
 	if _, err := f.WriteAt(line, last.Offset); err != nil { // the next record overwrites what a full disk has cut
 		return err

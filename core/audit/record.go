@@ -11,7 +11,6 @@ package audit
 import (
 	"bytes"
 	"encoding/json"
-	"slices"
 	"time"
 )
 
@@ -42,10 +41,12 @@ type Record struct {
 // Compact is a response in valid JSON without line breaks. Unlike a json.RawMessage it is not read again when it is written.
 type Compact []byte
 
-func (r *Record) marshal() ([]byte, error) {
+// marshal returns the line of a record in pieces, so that a large response is not copied.
+func (r *Record) marshal() ([][]byte, error) {
 	response, ok := r.Response.(Compact)
 	if !ok {
-		return json.Marshal(r)
+		line, err := json.Marshal(r)
+		return [][]byte{line}, err
 	}
 	without := *r
 	without.Response = nil
@@ -55,7 +56,7 @@ func (r *Record) marshal() ([]byte, error) {
 	}
 	const member = `"responseElements":` // the last one, because parameters may have any names
 	at := bytes.LastIndex(line, []byte(member)) + len(member)
-	return slices.Concat(line[:at], response, line[at+len("null"):]), nil
+	return [][]byte{line[:at], response, line[at+len("null"):]}, nil
 }
 
 // Identity is the sender of a call.

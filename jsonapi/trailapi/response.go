@@ -21,7 +21,7 @@ func (c *cleaner) response(output []byte) any {
 		}
 		return nil
 	}
-	t := translator{cleaner: c, rest: string(output), out: make([]byte, 0, len(output)), members: map[string]*member{}}
+	t := translator{cleaner: c, rest: string(output), out: make([]byte, 0, len(output)*2/3), members: map[string]*member{}}
 	if strings.HasPrefix(t.rest, "<?") {
 		t.tag()
 	}
