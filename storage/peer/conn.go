@@ -40,6 +40,7 @@ type Conn struct {
 	header  [headerLen]byte
 	ctx     context.Context
 	unbind  func() bool
+	answer  *frameBuffer // see AnswerBuffer
 
 	idleSince time.Time // guarded by link.mu
 }
@@ -123,6 +124,15 @@ func (c *Conn) buffer() *frameBuffer {
 		return b
 	}
 	return &frameBuffer{sealed: []byte{}}
+}
+
+// AnswerBuffer returns empty memory for a handler's answer of up to n bytes. It is reused when the answer has been sent.
+func (c *Conn) AnswerBuffer(n int) Message {
+	if c.answer == nil {
+		c.answer = c.buffer()
+	}
+	c.answer.plain = slices.Grow(c.answer.plain[:0], n)
+	return c.answer.plain
 }
 
 func (c *Conn) write(kind byte, p []byte) error {

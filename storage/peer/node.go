@@ -271,6 +271,10 @@ func (n *Node) serve(raw net.Conn) {
 		if c.Send(answer) != nil || c.member == "" {
 			return
 		}
+		if c.answer != nil {
+			n.buffers.Put(c.answer)
+			c.answer = nil
+		}
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -48,7 +47,7 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		return sv.view(ctx, c, s)
 	case opEvents:
 		if after, wait := kv.Index(d.Uint()), time.Duration(d.Uint())*time.Millisecond; d.Err == nil {
-			return orFailure(sv.events(ctx, s, after, min(wait, time.Minute))), nil
+			return orFailure(sv.events(ctx, c, s, after, min(wait, time.Minute))), nil
 		}
 	}
 	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
@@ -82,7 +81,7 @@ func (sv server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Mess
 }
 
 // events returns the events after an index, and waits for the first one. Without a time to wait it only checks the index.
-func (sv server) events(ctx context.Context, s kv.Shard, after kv.Index, wait time.Duration) (peer.Message, error) {
+func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.Index, wait time.Duration) (peer.Message, error) {
 	if after > sv.store.Index(s) { // the caller has it from another server
 		if err := sv.catchUp(ctx, s); err != nil {
 			return nil, err
@@ -112,7 +111,7 @@ func (sv server) events(ctx context.Context, s kv.Shard, after kv.Index, wait ti
 		err = unable(err)
 	}
 	m := success().Bytes([]byte(sv.store.Leader(kv.Control))).Bytes([]byte(strings.Join(sv.node.Down(), " ")))
-	m = slices.Grow(m, size)
+	m = append(c.AnswerBuffer(len(m)+size), m...)
 	for _, e := range events {
 		m = appendEvent(m, e)
 	}
