@@ -35,7 +35,7 @@ var byKind = map[errs.Kind]Code{
 	errs.NoSpace:          ServiceUnavailable,
 	errs.NotImplemented:   NotImplemented,
 	errs.Corrupt:          InternalError,
-	errs.Canceled:         RequestTimeout,
+	errs.Canceled:         ServiceUnavailable, // a timeout within the server; that of a client has its own error
 }
 
 // From converts any error to the one that the client gets.

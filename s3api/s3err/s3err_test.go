@@ -104,7 +104,7 @@ func TestFrom(t *testing.T) {
 		"internal":        {errs.Wrap("op", errs.Internal, secret), s3err.InternalError, 500, "internal error", "secret"},
 		"corrupt":         {errs.Wrap("op", errs.Corrupt, secret), s3err.InternalError, 500, "internal error", "secret"},
 		"no space":        {errs.Wrap("op", errs.NoSpace, secret), s3err.ServiceUnavailable, 503, "no space", "secret"},
-		"canceled":        {fmt.Errorf("x: %w", context.Canceled), s3err.RequestTimeout, 400, "", ""},
+		"canceled":        {fmt.Errorf("x: %w", context.Canceled), s3err.ServiceUnavailable, 503, "", ""},
 		"marker":          {errs.New(errs.NotFound, object.MarkerNotFound, ""), s3err.NoSuchKey, 404, "", ""},
 		"not implemented": {errs.New(errs.NotImplemented, "", ""), s3err.NotImplemented, 501, "This functionality is not implemented", ""},
 		"signature": {&sigv4.Error{Reason: sigv4.SignatureDoesNotMatch, Message: "Wrong.", Details: []sigv4.Field{{Name: "StringToSign", Value: "a<b"}}},
