@@ -66,6 +66,9 @@ func From(err error) *Error {
 		code = cmp.Or(string(e.Reason), kindCodes[e.Kind], InternalError)
 	}
 	a := &Error{Code: code, Message: e.Msg, Status: StatusOf(code)}
+	if e.Kind == errs.NoSpace {
+		a.Message = cmp.Or(e.Msg, "A disk of the server has no space left to store this.")
+	}
 	switch code {
 	case InternalError:
 		a.Message = internal

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"encoding/xml"
@@ -159,7 +160,7 @@ func (h *history) launch(ctx context.Context, to wire.Target, image string, roun
 		token := fmt.Sprint(round, "-", n%2)
 		to, r := ec2(to, "RunInstances&MinCount=1&MaxCount=1&InstanceType=t3.nano&ImageId="+image+"&ClientToken="+token)
 		reply, err := to.Do(&r)
-		if err != nil || reply.Status == 503 {
+		if err != nil || reply.Status == 503 || bytes.Contains(reply.Body, []byte("no space left")) { // EC2 has 500 for a lack of capacity
 			continue
 		}
 		var answer struct {
