@@ -48,8 +48,10 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api"
 	"github.com/aureole-cloud/aureole/s3api"
 	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/mirror"
+	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
@@ -121,30 +123,40 @@ type closer struct {
 
 func (s *Server) onClose(what string, f func() error) { s.closers = append(s.closers, closer{what, f}) }
 
-// Open opens all parts and the listeners. Requests are answered only after Run is called.
-func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (_ *Server, err error) {
-	s := &Server{cfg: cfg, log: log, started: time.Now()}
-	s.openLimits()
-	defer func() {
-		if err != nil {
-			err = errors.Join(err, s.close())
+// Open opens all parts and the listeners. Requests are answered only after Run is called. A member of a cluster waits
+// for a majority, also if it loses that halfway.
+func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (*Server, error) {
+	for {
+		s := &Server{cfg: cfg, log: log, started: time.Now()}
+		err := s.open(ctx)
+		if err == nil {
+			return s, nil
 		}
-	}()
+		noMajority := s.member.node.Load() != nil && (errors.Is(err, kv.ErrUnavailable) || errors.Is(err, kv.ErrUnknownOutcome))
+		if err = errors.Join(err, s.close()); !noMajority || !peer.Sleep(ctx, time.Second) {
+			return nil, err
+		}
+		log.Warn("the other members were lost during the start; starting again", "err", err)
+	}
+}
+
+func (s *Server) open(ctx context.Context) error {
+	s.openLimits()
 	for _, step := range []func(context.Context) error{
 		s.openDir, s.listen, s.openAdmin, s.join, s.openSealer, s.openTLS, s.openStore, s.openCluster,
 		s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
 		s.openNetwork, s.openCompute, s.openMachines, s.openAudit, s.openFront, s.openDuties,
 	} {
 		if err := step(ctx); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if err := errors.Join(s.registerMetrics(), recovery.NoteStart(ctx, s.store, s.dir)); err != nil {
-		return nil, err
+		return err
 	}
 	s.writeSpares()
 	s.opened.Store(true)
-	return s, nil
+	return nil
 }
 
 func (s *Server) openDir(context.Context) (err error) {
