@@ -1,0 +1,88 @@
+package server_test
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/cli"
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/cmd/internal/server"
+)
+
+// logHooks is a log that calls a function when a line has its text.
+type logHooks map[string]func()
+
+func (h logHooks) Write(line []byte) (int, error) {
+	for text, f := range h {
+		if bytes.Contains(line, []byte(text)) {
+			f()
+		}
+	}
+	return len(line), nil
+}
+
+func memberSettings(t *testing.T, name, ip string) config.Config {
+	c := settings(t.TempDir())
+	l, err := net.Listen("tcp", ip+":0") // a member must keep its port, or two that restart would not find each other
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	c.MemberName, c.ClusterAddress, c.Hypervisor = name, l.Addr().String(), "off"
+	return c
+}
+
+func token(t *testing.T, c config.Config) string {
+	t.Helper()
+	out, err := os.Create(filepath.Join(t.TempDir(), "token"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer out.Close()
+	status := cli.Main([]string{"cluster", "token", "--data", c.Data[0]}, nil, nil, out, out)
+	text, err := os.ReadFile(out.Name())
+	if status != 0 || err != nil {
+		t.Fatalf("token: %s, %v", text, err)
+	}
+	return strings.TrimSpace(string(text))
+}
+
+func TestStartOutlastsALostMajority(t *testing.T) {
+	first, second := memberSettings(t, "first", "127.0.7.1"), memberSettings(t, "second", "127.0.7.2")
+	a := start(t, first)
+	waitFor(t, func() bool { _, err := os.Stat(filepath.Join(first.Data[0], "server.json")); return err == nil })
+	second.Join = token(t, first)
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	stop := func() {
+		a.stop()
+		if err := a.wait(t); err != nil {
+			t.Error(err)
+		}
+	}
+	again := false
+	b, err := server.Open(ctx, second, slog.New(slog.NewTextHandler(logHooks{
+		"blob device open": sync.OnceFunc(stop),
+		"starting again": sync.OnceFunc(func() {
+			again, a = true, start(t, first)
+		}),
+	}, nil)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if !again {
+		t.Error("the start has not missed the other member")
+	}
+	if err := b.Run(canceled(), nil); err != nil {
+		t.Error(err)
+	}
+	stop()
+}
