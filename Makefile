@@ -81,7 +81,7 @@ kills: setup ## kill -9 under load, KILLS times on one device and on three, with
 faults: setup ## the long fault runs of a cluster, and the mutants that the tests must catch; see docs/faults.md
 	$(GO) test -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500
 	$(GO) test -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.more -faults.power -faults.overlap \
-		-faults.histories 90 -faults.rounds 28 -faults.reads 12 -faults.pause 10ms
+		-faults.histories 60 -faults.rounds 28 -faults.reads 100 -faults.pause 1ms
 	$(GO) test -timeout 4h -v -run 'TestFailover|TestSync|TestUpgrade' ./integration/cluster \
 		-faults.kills 100 -sync.files 15000 -upgrade.from '$(abspath $(PREVIOUS))'
 	sh integration/cluster/mutants.sh
