@@ -313,7 +313,7 @@ func TestGroupSync(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if n := r.Usage().Syncs - before; n > 48 { // 64 without sharing; on a busy machine the writers come slowly
+	if n := r.Usage().Syncs - before; n > 16 {
 		t.Errorf("64 writers took %d syncs", n)
 	}
 }
@@ -327,4 +327,5 @@ func (f slowFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, o ...vfs.Ope
 
 type slowFile struct{ vfs.File }
 
-func (f slowFile) SyncData() error { time.Sleep(3 * time.Millisecond); return f.File.SyncData() }
+// SyncData takes long enough for writers to gather, also on a busy machine.
+func (f slowFile) SyncData() error { time.Sleep(100 * time.Millisecond); return f.File.SyncData() }
