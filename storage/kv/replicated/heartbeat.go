@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"context"
 	"errors"
 	"sync"
 	"time"
@@ -61,15 +62,30 @@ func (g *group) sendBeat(to string, b *beat) {
 	all.mu.Lock()
 	delete(all.next, to)
 	all.mu.Unlock()
+	g.exchange(g.st.life, to, b)
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.last[to] = b
+}
+
+// exchange makes the call of a beat. The terms in the answer prolong the leases of all shards that this member leads.
+func (g *group) exchange(ctx context.Context, to string, b *beat) {
 	b.sent = time.Now()
-	d := g.call(g.st.life, to, append(g.request(opBeat).Uint(uint64(b.count)), b.fields...))
+	d := g.call(ctx, to, append(g.request(opBeat).Uint(uint64(b.count)), b.fields...))
 	if b.taken, b.err = d.Rest, d.Err; len(d.Rest) > b.count {
 		d.Rest = d.Rest[b.count:]
 		b.committed, b.terms = decodePositions(d), decodePositions(d)
 	}
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.last[to] = b
+	select {
+	case <-g.st.opened:
+	default:
+		return
+	}
+	for s, term := range b.terms[:min(len(b.terms), len(g.st.groups))] {
+		if l := g.st.groups[s].leading.Load(); d.Err == nil && l != nil && term <= l.term && l.g.leads(l.term) {
+			l.hear(to, b.sent)
+		}
+	}
 }
 
 // knows reports whether a member has just said that it has committed all that req would tell it. While nobody writes, the

@@ -2,7 +2,9 @@ package replicated
 
 import (
 	"context"
+	"errors"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -42,7 +44,7 @@ type leadership struct {
 	elected time.Time
 	ready   atomic.Bool // a command of this term is applied, and with it all earlier commits
 
-	confirmed  atomic.Pointer[time.Time] // beginning of the last round in which a majority has confirmed the term
+	confirmed  atomic.Pointer[time.Time] // a majority knew no later term at that time
 	confirming turn
 	revoking   turn
 
@@ -52,6 +54,7 @@ type leadership struct {
 	mu      sync.Mutex
 	writes  int // in progress
 	written time.Time
+	heard   map[string]time.Time // by member: it knew no later term at that time
 	granted map[string]time.Time // when the leases of followers have ended for sure
 }
 
@@ -63,7 +66,8 @@ func (g *group) leadership(term uint64) *leadership {
 			return old
 		}
 		l := &leadership{
-			g: g, term: term, elected: time.Now(), confirming: make(turn, 1), revoking: make(turn, 1), granted: make(map[string]time.Time),
+			g: g, term: term, elected: time.Now(), confirming: make(turn, 1), revoking: make(turn, 1),
+			heard: make(map[string]time.Time), granted: make(map[string]time.Time),
 		}
 		l.confirmed.Store(new(time.Time))
 		g.leading.CompareAndSwap(old, l)
@@ -105,25 +109,55 @@ func (l *leadership) confirm(ctx context.Context) error {
 	if l.lease() > leaseTime/2 || l.confirmed.Load().After(called) {
 		return nil
 	}
-	begun, voters := time.Now(), l.g.voters()
-	answers := make(chan bool, len(voters))
-	for _, id := range voters {
-		go func() { // ends within Config.Election
-			p, err := l.g.progress(id)
-			answers <- err == nil && p.term <= l.term
+	others := slices.DeleteFunc(l.g.voters(), func(id string) bool { return id == l.g.st.id })
+	answered := make(chan struct{}, len(others))
+	for _, id := range others {
+		go func() { // ends within twice Config.Election
+			l.askTerms(id)
+			answered <- struct{}{}
 		}()
 	}
-	needed := len(voters)/2 + 1
-	for range voters {
-		if <-answers {
-			needed--
+	l.hear(l.g.st.id, time.Now()) // it may be the only voter
+	for left := len(others); l.confirmed.Load().Before(called); left-- {
+		if left == 0 {
+			return errNotLeader
 		}
-		if needed == 0 && l.g.leads(l.term) {
-			l.confirmed.Store(&begun)
-			return nil
+		<-answered
+	}
+	return nil
+}
+
+// askTerms sends a member a beat without heartbeats. The answer confirms this member's terms in all shards.
+func (l *leadership) askTerms(id string) {
+	ctx, cancel := context.WithTimeout(l.g.st.life, l.g.st.cfg.Election)
+	defer cancel()
+	b := new(beat)
+	l.g.exchange(ctx, id, b)
+	if _, refused := errors.AsType[peer.RemoteError](b.err); len(b.terms) == 0 && (refused || b.err == nil) { // the version before
+		if p, err := l.g.progress(id); err == nil && p.term <= l.term {
+			l.hear(id, b.sent)
 		}
 	}
-	return errNotLeader
+}
+
+// hear notes that a member knew no later term at some time. That prolongs the lease if it makes a majority.
+func (l *leadership) hear(id string, at time.Time) {
+	voters := l.g.voters()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now := time.Now(); l.g.leads(l.term) {
+		l.heard[l.g.st.id] = now
+	}
+	if id != l.g.st.id && at.After(l.heard[id]) {
+		l.heard[id] = at
+	}
+	if len(voters) == 0 {
+		return
+	}
+	slices.SortFunc(voters, func(a, b string) int { return l.heard[b].Compare(l.heard[a]) })
+	if t := l.heard[voters[len(voters)/2]]; t.After(*l.confirmed.Load()) && l.g.leads(l.term) {
+		l.confirmed.Store(&t)
+	}
 }
 
 // grant gives a follower a lease, and returns its length. That is 0 if the shard is being written.

@@ -17,6 +17,7 @@ type readPoint struct {
 
 	round   uint64    // number of the question
 	until   time.Time // end of the lease: no later entry changes a key before
+	granted bool      // there is a lease
 	revoked uint64    // reading.revoked when the question was sent
 }
 
@@ -26,16 +27,26 @@ type reading struct {
 	rounds  atomic.Uint64 // questions that were begun
 	revoked atomic.Uint64 // number of times that a leader has taken leases back
 	last    atomic.Pointer[readPoint]
+	used    atomic.Bool // there was a read after the last question
 }
 
 func (r *reading) leased(p *readPoint) bool {
 	return p != nil && p.revoked == r.revoked.Load() && remaining(p.until) > 0
 }
 
+// expiring reports whether a lease is in use, and is about to end or has just ended.
+func (r *reading) expiring() bool {
+	p := r.last.Load()
+	return p != nil && p.granted && p.revoked == r.revoked.Load() && r.used.Load() && time.Until(p.until).Abs() < leaseTime/2
+}
+
 // current reports whether the state is known to be current without asking anybody.
 func (g *group) current() bool {
 	if l := g.leading.Load(); l != nil && l.ready.Load() && l.lease() > 0 {
 		return g.raft.CommitIndex() <= g.applied.Load() && g.leads(l.term)
+	}
+	if !g.reading.used.Load() {
+		g.reading.used.Store(true)
 	}
 	p := g.reading.last.Load()
 	return g.reading.leased(p) && p.position <= g.applied.Load()
@@ -83,17 +94,60 @@ func (g *group) readPoint(ctx context.Context) (*readPoint, error) {
 	if p := r.last.Load(); p != nil && p.round > before || r.leased(p) {
 		return p, nil
 	}
+	return g.ask(ctx)
+}
+
+// ask asks the leader for a read point. The same call renews the leases that this member uses in the leader's other shards.
+// The caller holds reading.asking.
+func (g *group) ask(ctx context.Context) (*readPoint, error) {
+	leader, groups, request := g.leader(), []*group{g}, g.request(opRead)
+	for _, other := range g.st.groups {
+		if other.leader() == leader && other.reading.expiring() && other.reading.asking.tryLock() {
+			defer other.reading.asking.unlock()
+			groups = append(groups, other)
+		}
+	}
+	request = request.Uint(uint64(len(groups) - 1))
+	points := make([]*readPoint, len(groups))
+	for i, g := range groups {
+		if i > 0 {
+			request = request.Uint(uint64(g.shard))
+		}
+		g.reading.used.Store(false)
+		points[i] = &readPoint{leader: leader, round: g.reading.rounds.Add(1), revoked: g.reading.revoked.Load()}
+	}
 	ctx, cancel := context.WithTimeout(ctx, g.st.cfg.Election)
 	defer cancel()
-	p, asked := &readPoint{leader: g.leader(), round: r.rounds.Add(1), revoked: r.revoked.Load()}, time.Now()
-	d := g.call(ctx, p.leader, g.request(opRead))
-	p.term, p.position, p.until = d.Uint(), d.Uint(), asked.Add(time.Duration(d.Uint()))
-	if d.Err != nil || p.term == 0 {
+	asked := time.Now()
+	d := g.call(ctx, leader, request)
+	for i, p := range points { // the version before answers only for the first
+		p.term, p.position = d.Uint(), d.Uint()
+		lease := time.Duration(d.Uint())
+		if p.until, p.granted = asked.Add(lease), lease > 0; d.Err == nil && p.term > 0 {
+			groups[i].reading.last.Store(p)
+			groups[i].learn(p)
+		}
+	}
+	if g.reading.last.Load() != points[0] {
 		return nil, errNotLeader
 	}
-	r.last.Store(p)
-	g.learn(p)
-	return p, nil
+	return points[0], nil
+}
+
+// serveRead answers ask. Term 0 says that this member does not lead a shard, or would have to wait to know it.
+func (g *group) serveRead(ctx context.Context, follower string, d *peer.Decoder) []byte {
+	p, lease, _ := g.leaderPoint(ctx, follower)
+	answer := peer.Message{}.Uint(p.term, p.position, uint64(lease))
+	for range min(d.Len(), len(g.st.groups)) {
+		p, lease = readPoint{}, 0
+		if s := d.Uint(); d.Err == nil && s < uint64(len(g.st.groups)) {
+			if l := g.st.groups[s].leading.Load(); l != nil && l.ready.Load() && l.lease() > 0 {
+				p, lease, _ = l.point(follower)
+			}
+		}
+		answer = answer.Uint(p.term, p.position, uint64(lease))
+	}
+	return answer
 }
 
 // leaderPoint is readPoint on the leader. For a follower it also returns the length of a lease.
@@ -102,11 +156,16 @@ func (g *group) leaderPoint(ctx context.Context, follower string) (p readPoint, 
 	if l == nil || !l.ready.Load() || !g.leads(l.term) || l.confirm(ctx) != nil {
 		return p, 0, errNotLeader
 	}
+	return l.point(follower)
+}
+
+// point is leaderPoint for a term that is confirmed.
+func (l *leadership) point(follower string) (p readPoint, lease time.Duration, err error) {
 	if follower != "" {
 		lease = l.grant(follower) // first, so that no write can come between the position and the lease
 	}
-	position := g.raft.CommitIndex()
-	if !g.leads(l.term) {
+	position := l.g.raft.CommitIndex()
+	if !l.g.leads(l.term) {
 		return p, 0, errNotLeader
 	}
 	return readPoint{term: l.term, position: position}, lease, nil

@@ -40,8 +40,7 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	case opPropose:
 		return g.servePropose(ctx, d)
 	case opRead:
-		p, lease, _ := g.leaderPoint(ctx, c.Member()) // term 0 says that this is not the leader
-		return peer.Message{}.Uint(p.term, p.position, uint64(lease)), nil
+		return g.serveRead(ctx, c.Member(), d), nil
 	case opDigest:
 		return g.serveDigest(ctx, proposalID{d.Uint(), d.Uint()})
 	case opRevoke:

@@ -221,4 +221,13 @@ func (t turn) lock(ctx context.Context) error {
 	}
 }
 
+func (t turn) tryLock() bool {
+	select {
+	case t <- struct{}{}:
+		return true
+	default:
+		return false
+	}
+}
+
 func (t turn) unlock() { <-t }

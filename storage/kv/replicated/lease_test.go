@@ -1,0 +1,44 @@
+package replicated_test
+
+import (
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// readAll reads the first shards through a member for some time, and returns how many reads have waited for the network.
+func (c *cluster) readAll(id string, shards kv.Shard, d time.Duration) (waited int) {
+	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
+		for s := range shards {
+			before := time.Now()
+			if _, err := c.member(id).Get(c.t.Context(), s, []byte("k")); !errors.Is(err, kv.ErrNotFound) {
+				c.must(err)
+			}
+			if time.Since(before) > 0 {
+				waited++
+			}
+		}
+	}
+	return waited
+}
+
+func TestLeasesAreRenewedTogether(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		const shards = 12
+		c := newCluster(t, shards, 1, "a", "b", "c")
+		time.Sleep(time.Minute) // until each member leads four shards
+		few, all := c.readAll("c", 3, 10*time.Second), c.readAll("c", shards, 10*time.Second)
+		if all > 2*few {
+			t.Errorf("%d reads of %d shards have waited, and %d of one shard for each leader", all, shards, few)
+		}
+		for s := range kv.Shard(shards) {
+			c.readAll("c", shards, time.Second)
+			c.must(put(c.member("b"), s, "k", "new"))
+			c.want("c", s, "k", "new")
+		}
+	})
+}
