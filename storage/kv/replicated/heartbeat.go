@@ -68,6 +68,14 @@ func (g *group) sendBeat(to string, b *beat) {
 	all.last[to] = b
 }
 
+// promptHeartbeats makes the library offer its next heartbeats at once. They wait for the next beat, so no timers of their own
+// wake the process. It acts once for each beat, because the library has a short queue for this.
+func (l *leadership) promptHeartbeats() {
+	if n := time.Now().UnixNano() / int64(l.g.st.cfg.Election/4); l.prompted.Swap(n) != n {
+		l.g.raft.VerifyLeader()
+	}
+}
+
 // exchange makes the call of a beat. The terms in the answer prolong the leases of all shards that this member leads.
 func (g *group) exchange(ctx context.Context, to string, b *beat) {
 	b.sent = time.Now()

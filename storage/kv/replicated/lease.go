@@ -48,6 +48,8 @@ type leadership struct {
 	confirming turn
 	revoking   turn
 
+	prompted atomic.Int64 // number of the last beat; see promptHeartbeats
+
 	passed  time.Time // last attempt to pass the lead on; only group.run uses it
 	sending sync.Map  // by member: since when entries or a snapshot are being sent to it
 

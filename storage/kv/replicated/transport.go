@@ -88,6 +88,9 @@ func (t transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *ra
 	}
 	if taken, err := t.heartbeat(string(id), req.Term); taken || err != nil {
 		*resp = raft.AppendEntriesResponse{Term: req.Term, Success: taken}
+		if taken {
+			l.promptHeartbeats()
+		}
 		return err
 	}
 	return t.sendEntries(string(id), req, resp)
