@@ -10,8 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// maxRaw is the size of the largest buffer for a raw system call, which cannot be preempted.
-const maxRaw = 32 << 10
+// The sizes of the largest buffers for a raw system call, which cannot be preempted. A page of a listing fits in a write.
+const (
+	maxRawRead  = 32 << 10
+	maxRawWrite = 512 << 10
+)
 
 // socket reads and writes small buffers of a TCP connection by raw system calls, which is safe because they never block.
 // Those of package net tell the scheduler. On a server that is not saturated, this wakes the runtime's monitor thread for
@@ -76,7 +79,7 @@ func (t *transfer) result(op string, err error) (int, error) {
 }
 
 func (s *socket) Read(p []byte) (int, error) {
-	if len(p) == 0 || len(p) > maxRaw {
+	if len(p) == 0 || len(p) > maxRawRead {
 		return s.TCPConn.Read(p)
 	}
 	s.in.p = p
@@ -84,14 +87,14 @@ func (s *socket) Read(p []byte) (int, error) {
 }
 
 func (s *socket) Write(p []byte) (int, error) {
-	if len(p) == 0 || len(p) > maxRaw {
+	if len(p) == 0 || len(p) > maxRawWrite {
 		return s.TCPConn.Write(p)
 	}
-	s.out.p = p
-	n, err := s.out.result("write", s.raw.Write(s.out.try))
-	if err != nil || n == len(p) {
-		return n, err
+	for written := 0; ; {
+		s.out.p = p[written:]
+		n, err := s.out.result("write", s.raw.Write(s.out.try))
+		if written += n; err != nil || written == len(p) {
+			return written, err
+		}
 	}
-	rest, err := s.TCPConn.Write(p[n:])
-	return n + rest, err
 }
