@@ -12,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/storage/compaction"
 	"github.com/aureole-cloud/aureole/storage/syncmark"
 )
 
@@ -97,9 +98,14 @@ func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) 
 	for i := range po.Levels {
 		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
+	compactions := compaction.NewScheduler()
+	po.Experimental.CompactionScheduler = compactions
 	if x.db, err = pebble.Open(dir, po); err == nil {
 		if err = x.mark.Opened(); err != nil {
 			return nil, errors.Join(fmt.Errorf("blob: open index: %w", err), x.db.Close())
+		}
+		if !readOnly {
+			compactions.Start()
 		}
 		return x, nil
 	}

@@ -35,6 +35,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/aureole-cloud/aureole/storage/compaction"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
 	"github.com/aureole-cloud/aureole/storage/syncmark"
@@ -64,7 +65,7 @@ type Store struct {
 	mark   *syncmark.FS // used by the guard
 	shards []*shard
 
-	compactions *scheduler
+	compactions *compaction.Scheduler
 
 	gate     gate          // counts running operations and open views
 	closed   chan struct{} // closed when Close begins
@@ -137,12 +138,12 @@ func (st *Store) open() error {
 	if err := setOptionsAside(cfg.FS, cfg.Dir, opts, st.log); err != nil {
 		return err
 	}
-	st.compactions = newScheduler()
+	st.compactions = compaction.NewScheduler()
 	opts.Experimental.CompactionScheduler = st.compactions
 	if st.db, err = pebble.Open(cfg.Dir, opts); err != nil {
 		return err
 	}
-	st.compactions.start()
+	st.compactions.Start()
 	if err := st.mark.Opened(); err != nil {
 		return err
 	}
