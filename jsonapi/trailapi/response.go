@@ -50,7 +50,11 @@ type member struct {
 	name   string
 	secret bool
 	key    []byte // in JSON, with the colon
-	last   string // the last text that was looked at for a resource
+
+	// The items of a list are much alike, so the last element with this name often predicts the next.
+	xml   string  // from its start tag to its end tag
+	json  []byte  // its translation
+	after *member // the member that followed it
 }
 
 func (t *translator) member(name string) *member {
@@ -60,6 +64,17 @@ func (t *translator) member(name string) *member {
 		t.members[name] = m
 	}
 	return m
+}
+
+// successor is member for a name that follows another member, which may be nil.
+func (t *translator) successor(before *member, name string) *member {
+	if before == nil {
+		return t.member(name)
+	}
+	if before.after == nil || before.after.name != name {
+		before.after = t.member(name)
+	}
+	return before.after
 }
 
 // peek returns the name of the next element; "" if an end tag comes first.
@@ -88,8 +103,22 @@ func (t *translator) tag() string {
 	return read
 }
 
+// repeat translates the next element if it equals the last one of a member, and reports whether it does.
+func (t *translator) repeat(m *member) bool {
+	if m.xml == "" || !strings.HasPrefix(t.rest, m.xml) {
+		return false
+	}
+	t.rest, t.out = t.rest[len(m.xml):], append(t.out, m.json...)
+	return true
+}
+
 // element translates the next element, which is the value of a member or in its list.
 func (t *translator) element(m *member) {
+	if t.repeat(m) {
+		return
+	}
+	from, at := t.rest, len(t.out)
+	defer func() { m.xml, m.json = from[:len(from)-len(t.rest)], t.out[at:] }()
 	switch empty := t.open(); {
 	case m.secret:
 		for depth := 1; !empty && depth > 0 && t.rest != ""; {
@@ -114,10 +143,10 @@ func (t *translator) content(m *member) {
 		text, _, _ := strings.Cut(t.rest, "<")
 		if text = html.UnescapeString(text); presigned(text) {
 			text = hidden
-		} else if text != m.last {
+		} else {
 			t.addResource(m.name, text)
 		}
-		t.out, m.last = appendString(t.out, text), text
+		t.out = appendString(t.out, text)
 	case "member":
 		t.children("[", "]", m)
 	case "item": // EC2's lists
@@ -131,16 +160,18 @@ func (t *translator) content(m *member) {
 // children translates the elements of a list, or the members of a structure if list is nil.
 func (t *translator) children(begin, end string, list *member) {
 	t.out = append(t.out, begin...)
-	for name, first := t.peek(), true; name != ""; name, first = t.peek(), false {
-		if !first {
+	var before *member
+	for name := t.peek(); name != ""; name = t.peek() {
+		m := list
+		if before != nil {
 			t.out = append(t.out, ',')
 		}
-		m := list
 		if list == nil {
-			m = t.member(name)
+			m = t.successor(before, name)
 			t.out = append(t.out, m.key...)
 		}
 		t.element(m)
+		before = m
 	}
 	t.out = append(t.out, end...)
 }
