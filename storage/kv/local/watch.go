@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -96,10 +97,25 @@ func (sh *shard) event(b *kv.Batch) (heldEvent, error) {
 		return e, nil
 	}
 	e.bytes = 64 + b.Len()
+	puts, size := 0, 0
+	for i := range b.Ops {
+		if o := &b.Ops[i]; o.Kind == kv.OpPut {
+			puts, size = puts+1, size+len(o.Key)+len(o.Value)
+		}
+	}
+	if e.bytes > sh.tail.maxBytes {
+		return heldEvent{lost: true}, nil
+	}
+	rows := make([]byte, 0, size)
+	clone := func(p []byte) []byte {
+		rows = append(rows, p...)
+		return rows[len(rows)-len(p) : len(rows) : len(rows)]
+	}
+	e.Puts = slices.Grow(e.Puts, puts)
 	for i := range b.Ops {
 		switch o := &b.Ops[i]; o.Kind {
 		case kv.OpPut:
-			e.Puts = append(e.Puts, kv.KV{Key: bytes.Clone(o.Key), Value: bytes.Clone(o.Value)})
+			e.Puts = append(e.Puts, kv.KV{Key: clone(o.Key), Value: clone(o.Value)})
 			e.bytes += 48
 		case kv.OpDelete:
 			e.Deletes = append(e.Deletes, bytes.Clone(o.Key))
