@@ -14,13 +14,14 @@ import (
 
 // Serve lets other members use a replica. If a read waits longer than patience for a majority, its caller tries another server.
 func Serve(node *peer.Node, store *replicated.Store, patience time.Duration) {
-	node.Handle(peer.Records, server{node, store, patience}.serve)
+	node.Handle(peer.Records, server{node, store, patience, &packer{kept: map[eventID][]byte{}}}.serve)
 }
 
 type server struct {
 	node     *peer.Node
 	store    *replicated.Store
 	patience time.Duration
+	packer   *packer
 }
 
 // serve returns an error only if it has changed nothing.
@@ -47,7 +48,8 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		return sv.view(ctx, c, s)
 	case opEvents:
 		if after, wait := kv.Index(d.Uint()), time.Duration(d.Uint())*time.Millisecond; d.Err == nil {
-			return orFailure(sv.events(ctx, c, s, after, min(wait, time.Minute))), nil
+			pack := d.Bool() // the version before does not ask for it
+			return orFailure(sv.events(ctx, c, s, after, min(wait, time.Minute), pack)), nil
 		}
 	}
 	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
@@ -81,7 +83,7 @@ func (sv server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Mess
 }
 
 // events returns the events after an index, and waits for the first one. Without a time to wait it only checks the index.
-func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.Index, wait time.Duration) (peer.Message, error) {
+func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.Index, wait time.Duration, pack bool) (peer.Message, error) {
 	if after > sv.store.Index(s) { // the caller has it from another server
 		if err := sv.catchUp(ctx, s); err != nil {
 			return nil, err
@@ -113,7 +115,11 @@ func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.
 	m := success().Bytes([]byte(sv.store.Leader(kv.Control))).Bytes([]byte(strings.Join(sv.node.Down(), " ")))
 	m = append(c.AnswerBuffer(len(m)+size), m...)
 	for _, e := range events {
-		m = appendEvent(m, e)
+		if pack {
+			m = sv.packer.append(m, s, e)
+		} else {
+			m = appendEvent(m, e)
+		}
 	}
 	return m, err
 }

@@ -49,7 +49,7 @@ func (f *feed) expect(index kv.Index) {
 
 // call returns the events after an index that come within a time.
 func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (events []kv.Event, err error) {
-	m := request(opEvents, f.shard).Uint(uint64(after), uint64(wait.Milliseconds()))
+	m := request(opEvents, f.shard).Uint(uint64(after), uint64(wait.Milliseconds())).Bool(true)
 	err = f.st.retry(ctx, f.shard, func(ctx context.Context, server string) error {
 		calling, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -63,7 +63,7 @@ func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (ev
 		f.st.servers.prefer(string(d.Bytes()))
 		f.st.silent.Store(new(strings.Fields(string(d.Bytes()))))
 		for len(d.Rest) > 0 {
-			events = append(events, decodeEvent(d))
+			events = append(events, decodePacked(d))
 		}
 		return d.Err
 	})
