@@ -205,21 +205,17 @@ func (s *Service) Incoming(ctx context.Context, host, id string) (*Instance, err
 
 // Assigned returns an instance that is on a host or moves to it, or nil.
 func (s *Service) Assigned(ctx context.Context, host, id string) (*Instance, error) {
+	var bound assignment
 	var i *Instance
-	err := s.view(ctx, func(v kv.View) error {
-		i = nil
-		val, err := v.Get(assignmentRow(host, id))
-		if err != nil {
-			return ignoreAbsent(err)
-		}
-		var bound assignment
-		if err := schema.Decode(val.Data, &bound); err != nil {
-			return err
-		}
-		i, _, err = getInstance(v, bound.Account, id)
-		return ignoreAbsent(err)
-	})
-	return i, err
+	r := s.latest(ctx)
+	_, err := getRecord(r, assignmentRow(host, id), &bound)
+	if err == nil {
+		i, _, err = getInstance(r, bound.Account, id)
+	}
+	if !slices.Contains(i.assignedTo(), host) { // it may have left between the two reads
+		return nil, ignoreAbsent(err)
+	}
+	return i, nil
 }
 
 func ignoreAbsent(err error) error {

@@ -1,6 +1,7 @@
 package compute
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -110,6 +111,15 @@ func getRecord(r reader, row []byte, into msgp.Unmarshaler) (kv.Index, error) {
 	}
 	return v.Revision, schema.Decode(v.Data, into)
 }
+
+// latest returns a reader without a snapshot. On a compute-only member a snapshot costs two more calls.
+func (s *Service) latest(ctx context.Context) reader {
+	return readerFunc(func(row []byte) (kv.Value, error) { return s.kv.Get(ctx, kv.Control, row) })
+}
+
+type readerFunc func(row []byte) (kv.Value, error)
+
+func (f readerFunc) Get(row []byte) (kv.Value, error) { return f(row) }
 
 // getInstance reads an instance of an account. It returns kv.ErrNotFound if there is none.
 func getInstance(r reader, account, id string) (*Instance, kv.Index, error) {

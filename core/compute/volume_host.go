@@ -37,6 +37,9 @@ func VolumeWorkOn(host string, row []byte) (volume string, ok bool) {
 
 // VolumeWithWork returns a volume by its id alone, or nil if its host has nothing to do for it.
 func (s *Service) VolumeWithWork(ctx context.Context, host, id string) (d *Volume, err error) {
+	if _, err := s.latest(ctx).Get(volumeWorkRow(host, id)); err != nil { // most have none
+		return nil, ignoreAbsent(err)
+	}
 	err = s.view(ctx, func(v kv.View) (err error) {
 		d, _, err = volumeWithWork(v, host, id)
 		return ignoreAbsent(err)
