@@ -216,9 +216,13 @@ func List[T any, P Encodes[T]](w *Writer, name, item string, l []T) {
 	}
 	w.Open(name)
 	for i := range l {
+		at := w.Len()
 		w.Open(item)
 		P(&l[i]).EncodeXML(w)
 		w.Close(item)
+		if i == 0 && len(l) > 1 { // the others are probably about as long
+			w.Grow(min((w.Len()-at)*(len(l)+1), 1<<20))
+		}
 	}
 	w.Close(name)
 }
