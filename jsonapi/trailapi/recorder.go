@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -26,6 +27,8 @@ type Recorder struct {
 	Management *audit.Log // calls of known senders that are not about objects
 	Data       *audit.Log // all others, so that they cannot push those out; nil drops them
 	Failed     func(error)
+
+	translators sync.Pool
 }
 
 // Observe implements awshttp.Observer.
@@ -37,7 +40,13 @@ func (c *Recorder) Observe(e *awshttp.Event) {
 	if log == nil {
 		return
 	}
-	if err := log.Append(c.record(e, data)); err != nil {
+	t, ok := c.translators.Get().(*translator)
+	if !ok {
+		t = new(translator)
+	}
+	defer c.translators.Put(t)
+	defer t.reset()
+	if err := log.Append(c.record(t, e, data)); err != nil {
 		c.Failed(err)
 	}
 }
@@ -65,7 +74,7 @@ func assumedByToken(e *awshttp.Event) bool {
 	return e.Operation == "STS:AssumeRoleWithWebIdentity" && e.Code == ""
 }
 
-func (c *Recorder) record(e *awshttp.Event, data bool) *audit.Record {
+func (c *Recorder) record(t *translator, e *awshttp.Event, data bool) *audit.Record {
 	service, name, ok := strings.Cut(e.Operation, ":")
 	if !ok {
 		service, name = c.Service, e.Operation
@@ -95,7 +104,7 @@ func (c *Recorder) record(e *awshttp.Event, data bool) *audit.Record {
 		r.Request = w.clean("", request)
 	}
 	if e.Code == "" && !r.ReadOnly {
-		if r.Response = w.response(e.Output); assumedByToken(e) {
+		if r.Response = w.response(t, e.Output); assumedByToken(e) {
 			addWebIdentity(r)
 		}
 	}

@@ -4,14 +4,15 @@ import (
 	"bytes"
 	"encoding/json"
 	"html"
-	"strings"
+	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/audit"
 )
 
-// response returns the members of a response in XML or JSON, as clean does; nil if there are none.
-func (c *cleaner) response(output []byte) any {
+// response returns the members of a response in XML or JSON, as clean does; nil if there are none. The result may use the
+// memory of t until that is reset.
+func (c *cleaner) response(t *translator, output []byte) any {
 	if len(output) > maxDocument {
 		return map[string]any{"omitted": true}
 	}
@@ -21,28 +22,36 @@ func (c *cleaner) response(output []byte) any {
 		}
 		return nil
 	}
-	t := translator{cleaner: c, rest: string(output), out: make([]byte, 0, len(output)*2/3), members: map[string]*member{}}
-	if strings.HasPrefix(t.rest, "<?") {
+	t.cleaner, t.rest, t.out = c, output, slices.Grow(t.out, len(output))
+	if bytes.HasPrefix(t.rest, []byte("<?")) {
 		t.tag()
 	}
 	empty := t.open()
-	if strings.HasSuffix(t.peek(), "Result") {
+	if bytes.HasSuffix(t.peek(), []byte("Result")) {
 		empty = t.open()
 	}
-	if empty || t.peek() == "" || t.peek() == "ResponseMetadata" {
+	if next := string(t.peek()); empty || next == "" || next == "ResponseMetadata" {
 		return nil
 	}
-	t.content(t.member(""))
+	t.content(t.member(nil))
 	return audit.Compact(t.out)
 }
 
+// The most that a translator keeps for the next response.
+const (
+	maxKeptBytes   = 256 << 10
+	maxKeptMembers = 2048
+)
+
 // translator turns XML into JSON in one pass. It knows only what package queryxml writes: elements with either text or
-// children. With encoding/xml, recording a RunInstances took several times as long as carrying it out.
+// children. With encoding/xml, recording a RunInstances took several times as long as carrying it out. The zero value is
+// ready for use.
 type translator struct {
 	*cleaner
-	rest    string
+	rest    []byte
 	out     []byte
 	members map[string]*member
+	seen    []*member // in this response
 }
 
 // member is what a translator has found out about a name.
@@ -52,79 +61,81 @@ type member struct {
 	key    []byte // in JSON, with the colon
 
 	// The items of a list are much alike, so the last element with this name often predicts the next.
-	xml   string  // from its start tag to its end tag
+	xml   []byte  // from its start tag to its end tag
 	json  []byte  // its translation
 	after *member // the member that followed it
 }
 
-func (t *translator) member(name string) *member {
-	m := t.members[name]
+// reset forgets a response.
+func (t *translator) reset() {
+	for _, m := range t.seen {
+		m.xml, m.json = nil, nil
+	}
+	t.cleaner, t.rest, t.out, t.seen = nil, nil, t.out[:0], t.seen[:0]
+	if cap(t.out) > maxKeptBytes || len(t.members) > maxKeptMembers {
+		*t = translator{}
+	}
+}
+
+func (t *translator) member(name []byte) *member {
+	m := t.members[string(name)]
 	if m == nil {
-		m = &member{name: name, secret: secret(name), key: append(appendString(nil, queryerr.Name(name)), ':')}
-		t.members[name] = m
+		m = &member{name: string(name)}
+		m.secret, m.key = secret(m.name), append(appendString(nil, queryerr.Name(m.name)), ':')
+		if t.members == nil {
+			t.members = map[string]*member{}
+		}
+		t.members[m.name] = m
 	}
 	return m
 }
 
 // successor is member for a name that follows another member, which may be nil.
-func (t *translator) successor(before *member, name string) *member {
+func (t *translator) successor(before *member, name []byte) *member {
 	if before == nil {
 		return t.member(name)
 	}
-	if before.after == nil || before.after.name != name {
+	if before.after == nil || before.after.name != string(name) {
 		before.after = t.member(name)
 	}
 	return before.after
 }
 
-// peek returns the name of the next element; "" if an end tag comes first.
-func (t *translator) peek() string {
-	tag := t.rest[strings.IndexByte(t.rest, '<')+1:]
-	for i := range len(tag) {
-		if c := tag[i]; c == '>' || c == '/' || c == ' ' {
+// peek returns the name of the next element; nothing if an end tag comes first.
+func (t *translator) peek() []byte {
+	tag := t.rest[bytes.IndexByte(t.rest, '<')+1:]
+	for i, c := range tag {
+		if c == '>' || c == '/' || c == ' ' {
 			return tag[:i]
 		}
 	}
-	return ""
+	return nil
 }
 
 // open reads the next start tag, and reports whether it is an end tag too.
-func (t *translator) open() (empty bool) { return strings.HasSuffix(t.tag(), "/") }
+func (t *translator) open() (empty bool) { return bytes.HasSuffix(t.tag(), []byte("/")) }
 
 // tag reads up to the end of the next tag. Text has no ">" of its own.
-func (t *translator) tag() string {
-	end := strings.IndexByte(t.rest, '>')
-	if end < 0 {
-		t.rest = ""
-		return ""
-	}
-	read := t.rest[:end]
-	t.rest = t.rest[end+1:]
+func (t *translator) tag() (read []byte) {
+	read, t.rest, _ = bytes.Cut(t.rest, []byte(">"))
 	return read
-}
-
-// repeat translates the next element if it equals the last one of a member, and reports whether it does.
-func (t *translator) repeat(m *member) bool {
-	if m.xml == "" || !strings.HasPrefix(t.rest, m.xml) {
-		return false
-	}
-	t.rest, t.out = t.rest[len(m.xml):], append(t.out, m.json...)
-	return true
 }
 
 // element translates the next element, which is the value of a member or in its list.
 func (t *translator) element(m *member) {
-	if t.repeat(m) {
+	if m.xml == nil {
+		t.seen = append(t.seen, m)
+	} else if rest, same := bytes.CutPrefix(t.rest, m.xml); same {
+		t.rest, t.out = rest, append(t.out, m.json...)
 		return
 	}
 	from, at := t.rest, len(t.out)
-	defer func() { m.xml, m.json = from[:len(from)-len(t.rest)], t.out[at:] }()
 	switch empty := t.open(); {
 	case m.secret:
-		for depth := 1; !empty && depth > 0 && t.rest != ""; {
-			if tag := t.tag(); strings.Contains(tag, "</") {
+		for depth := 1; !empty && depth > 0 && len(t.rest) > 0; {
+			if tag := t.tag(); bytes.Contains(tag, []byte("</")) {
 				depth--
-			} else if !strings.HasSuffix(tag, "/") {
+			} else if !bytes.HasSuffix(tag, []byte("/")) {
 				depth++
 			}
 		}
@@ -134,14 +145,16 @@ func (t *translator) element(m *member) {
 	default:
 		t.content(m)
 	}
+	m.xml, m.json = from[:len(from)-len(t.rest)], t.out[at:]
 }
 
 // content translates the rest of an element.
 func (t *translator) content(m *member) {
-	switch t.peek() {
+	switch string(t.peek()) {
 	case "":
-		text, _, _ := strings.Cut(t.rest, "<")
-		if text = html.UnescapeString(text); presigned(text) {
+		escaped, _, _ := bytes.Cut(t.rest, []byte("<"))
+		text := html.UnescapeString(string(escaped))
+		if presigned(text) {
 			text = hidden
 		} else {
 			t.addResource(m.name, text)
@@ -150,7 +163,7 @@ func (t *translator) content(m *member) {
 	case "member":
 		t.children("[", "]", m)
 	case "item": // EC2's lists
-		t.children(`{"items":[`, "]}", t.member("items"))
+		t.children(`{"items":[`, "]}", t.member([]byte("items")))
 	default:
 		t.children("{", "}", nil)
 	}
@@ -161,7 +174,7 @@ func (t *translator) content(m *member) {
 func (t *translator) children(begin, end string, list *member) {
 	t.out = append(t.out, begin...)
 	var before *member
-	for name := t.peek(); name != ""; name = t.peek() {
+	for name := t.peek(); len(name) > 0; name = t.peek() {
 		m := list
 		if before != nil {
 			t.out = append(t.out, ',')

@@ -11,7 +11,7 @@ import (
 
 func recorded(output []byte) (string, *audit.Record) {
 	r := new(audit.Record)
-	text, ok := (&cleaner{record: r}).response(output).(audit.Compact)
+	text, ok := (&cleaner{record: r}).response(new(translator), output).(audit.Compact)
 	if !ok {
 		return "null", r
 	}
@@ -22,11 +22,13 @@ func TestResponse(t *testing.T) {
 	const head = `<?xml version="1.0" encoding="UTF-8"?>` + "\n" + `<R xmlns="http://a/b/">`
 	for body, want := range map[string]string{
 		``: `null`,
-		`<ResponseMetadata><RequestId>1</RequestId></ResponseMetadata>`:                           `null`,
-		`<AResult/><ResponseMetadata><RequestId>1</RequestId></ResponseMetadata>`:                 `null`,
-		`<AResult><Id>2</Id></AResult><ResponseMetadata><Id>1</Id></ResponseMetadata>`:            `{"id":"2"}`,
-		`<a/><b></b><set><item><x>1</x></item><item/></set>`:                                      `{"a":"","b":"","set":{"items":[{"x":"1"},""]}}`,
-		`<Names><member>a</member><member><B>b</B></member></Names>`:                              `{"names":["a",{"b":"b"}]}`,
+		`<ResponseMetadata><RequestId>1</RequestId></ResponseMetadata>`:                `null`,
+		`<AResult/><ResponseMetadata><RequestId>1</RequestId></ResponseMetadata>`:      `null`,
+		`<AResult><Id>2</Id></AResult><ResponseMetadata><Id>1</Id></ResponseMetadata>`: `{"id":"2"}`,
+		`<a/><b></b><set><item><x>1</x></item><item/></set>`:                           `{"a":"","b":"","set":{"items":[{"x":"1"},""]}}`,
+		`<Names><member>a</member><member><B>b</B></member></Names>`:                   `{"names":["a",{"b":"b"}]}`,
+		`<s><item><a><b>1</b></a><c>2</c></item><item><a><b>1</b></a><d>2</d></item><item><a><b>12</b></a></item></s>`: `{"s":{"items":[` +
+			`{"a":{"b":"1"},"c":"2"},{"a":{"b":"1"},"d":"2"},{"a":{"b":"12"}}]}}`,
 		`<keyMaterial>s</keyMaterial><a>1</a>`:                                                    `{"keyMaterial":"` + hidden + `","a":"1"}`,
 		`<Secrets><member><a>s</a><b/></member></Secrets><userData/><a>1</a>`:                     `{"secrets":"` + hidden + `","userData":"` + hidden + `","a":"1"}`,
 		`<urls><item>http://a/?b&amp;X-Amz-Signature=s</item></urls><clientToken>t</clientToken>`: `{"urls":{"items":["` + hidden + `"]},"clientToken":"t"}`,
@@ -38,6 +40,18 @@ func TestResponse(t *testing.T) {
 	_, r := recorded([]byte(head + `<set><item><instanceId>i-0123456789abcdef0</instanceId></item></set></R>`))
 	if len(r.Resources) != 1 || r.Resources[0].Type != "AWS::EC2::Instance" {
 		t.Errorf("resources %v", r.Resources)
+	}
+}
+
+func TestResponseOwesNothingToTheOneBefore(t *testing.T) {
+	var reused translator
+	for _, name := range []string{"first", "other"} {
+		r := new(audit.Record)
+		got := (&cleaner{record: r}).response(&reused, []byte("<R><"+name+"/><instanceId>i-0123456789abcdef0</instanceId></R>"))
+		if want := `{"` + name + `":"","instanceId":"i-0123456789abcdef0"}`; string(got.(audit.Compact)) != want || len(r.Resources) != 1 {
+			t.Errorf("got %s and the resources %v, want %s and one", got, r.Resources, want)
+		}
+		reused.reset()
 	}
 }
 
