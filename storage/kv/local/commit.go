@@ -1,6 +1,7 @@
 package local
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -59,7 +60,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 		_ = pb.Close()
 		return 0, err
 	}
-	event, err := sh.event(b)
+	event, err := sh.event(b, bytes.Clone)
 	if err != nil {
 		_ = pb.Close()
 		return 0, err

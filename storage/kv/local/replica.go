@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
@@ -19,7 +20,8 @@ import (
 // The methods of this file make a store the state of a replicated log. Commit must not be used together with them.
 
 // Apply applies the entry at a position of a shard's log; a nil batch only moves the position. The entry is durable in the
-// log, so it is shown at once and not synced. The errors are those of [fsm.Machine.Apply].
+// log, so it is shown at once and not synced. Watchers share its keys and values, so nobody may change them afterwards.
+// The errors are those of [fsm.Machine.Apply].
 func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position uint64) (kv.Index, error) {
 	sh, err := st.enter(s)
 	if err != nil {
@@ -39,7 +41,7 @@ func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position ui
 		}
 		return 0, st.db.Apply(pb, pebble.NoSync)
 	}
-	event, err := sh.event(b)
+	event, err := sh.event(b, slices.Clip)
 	if err != nil {
 		return 0, err
 	}

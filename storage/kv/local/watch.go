@@ -90,35 +90,21 @@ func (t *tail) covers(index kv.Index) bool {
 	return t.on.Load() && index >= t.mu.floor
 }
 
-// event returns the event for b. The caller must hold the shard's lock, and must not have applied b yet.
-func (sh *shard) event(b *kv.Batch) (heldEvent, error) {
+// event returns the event for b, with the keys and values that clone returns. The caller must hold the shard's lock, and must not
+// have applied b yet.
+func (sh *shard) event(b *kv.Batch, clone func([]byte) []byte) (heldEvent, error) {
 	var e heldEvent
 	if !sh.tail.on.Load() {
 		return e, nil
 	}
 	e.bytes = 64 + b.Len()
-	puts, size := 0, 0
-	for i := range b.Ops {
-		if o := &b.Ops[i]; o.Kind == kv.OpPut {
-			puts, size = puts+1, size+len(o.Key)+len(o.Value)
-		}
-	}
-	if e.bytes > sh.tail.maxBytes {
-		return heldEvent{lost: true}, nil
-	}
-	rows := make([]byte, 0, size)
-	clone := func(p []byte) []byte {
-		rows = append(rows, p...)
-		return rows[len(rows)-len(p) : len(rows) : len(rows)]
-	}
-	e.Puts = slices.Grow(e.Puts, puts)
 	for i := range b.Ops {
 		switch o := &b.Ops[i]; o.Kind {
 		case kv.OpPut:
-			e.Puts = append(e.Puts, kv.KV{Key: clone(o.Key), Value: clone(o.Value)})
+			e.Puts = append(slices.Grow(e.Puts, len(b.Ops)-i), kv.KV{Key: clone(o.Key), Value: clone(o.Value)})
 			e.bytes += 48
 		case kv.OpDelete:
-			e.Deletes = append(e.Deletes, bytes.Clone(o.Key))
+			e.Deletes = append(e.Deletes, clone(o.Key))
 			e.bytes += 24
 		case kv.OpDeleteRange:
 			if err := sh.expand(&e, o.Key, o.Value); err != nil {
