@@ -1,6 +1,7 @@
 package iam
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
@@ -381,4 +382,4 @@ func (d *directory) principal(r record) Principal {
 }
 
 // isOwnRow reports whether a row belongs to this package.
-func isOwnRow(row []byte) bool { return strings.HasPrefix(string(row), rowPrefix) }
+func isOwnRow(row []byte) bool { return bytes.HasPrefix(row, []byte(rowPrefix)) }

@@ -1,12 +1,12 @@
 package kms
 
 import (
+	"bytes"
 	"context"
 	"crypto/cipher"
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -136,7 +136,7 @@ func (s *Service) drop() {
 
 // changed clears the cache if the row belongs to this package. Keys are few and change rarely.
 func (s *Service) changed(row []byte) {
-	if strings.HasPrefix(string(row), rowPrefix) {
+	if bytes.HasPrefix(row, []byte(rowPrefix)) {
 		s.drop()
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -199,8 +198,8 @@ func (s *Service) rowChanged(row []byte) {
 		s.buckets.clear() // which buckets the account owns is not known here, and this changes rarely
 		return
 	}
-	if name, ok := strings.CutPrefix(string(row), rows.CtlName); ok {
-		s.buckets.drop(name)
+	if name, ok := bytes.CutPrefix(row, []byte(rows.CtlName)); ok {
+		s.buckets.drop(string(name))
 	} else if rest, ok := bytes.CutPrefix(row, []byte(rows.CtlConfig)); ok {
 		d := keys.Decode(rest)
 		if name := d.String(); d.Err() == nil || name != "" {
