@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -160,7 +161,7 @@ func (c *change) loadHosts() error {
 		return nil
 	}
 	hosts := []schedule.Host{}
-	err := scan(c.v, rowHost, func(_ []byte, h *Host) error {
+	err := c.s.eachHost(c.v, func(h *Host) error {
 		vcpus, err := counter(c.v, usedVCPUsRow(h.ID))
 		mib, err2 := counter(c.v, usedMemoryRow(h.ID))
 		hosts = append(hosts, schedule.Host{
@@ -174,6 +175,24 @@ func (c *change) loadHosts() error {
 		c.hosts = hosts
 	}
 	return err
+}
+
+// eachHost calls f with all hosts, which it must not change.
+func (s *Service) eachHost(v kv.View, f func(*Host) error) (err error) {
+	it := v.Scan(span(rowHost))
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		h, known := s.knownHosts.get(it.Key(), it.Revision())
+		if !known {
+			h = new(Host)
+			if err = schema.Decode(it.Value(), h); err != nil {
+				err = fmt.Errorf("row %q: %w", it.Key(), err)
+				break
+			}
+			s.knownHosts.set(it.Key(), it.Revision(), h)
+		}
+		err = f(h)
+	}
+	return errors.Join(err, it.Close())
 }
 
 func noCapacity(i *Instance, why string) error {

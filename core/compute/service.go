@@ -115,8 +115,9 @@ type Service struct {
 	log    *slog.Logger
 	stop   context.CancelFunc
 
-	known recordCache[*Instance] // decoded instances, for listings
-	work  sync.WaitGroup
+	known      recordCache[*Instance] // decoded instances, for listings
+	knownHosts recordCache[*Host]
+	work       sync.WaitGroup
 }
 
 // Open returns a running Service. In the background it removes terminated instances after their time and runs imports,
