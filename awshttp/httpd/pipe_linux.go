@@ -75,13 +75,14 @@ func (c *conn) splice(fd, n int) (int, error) {
 		var serr error
 		err := raw.Write(func(socket uintptr) bool {
 			for sent < n {
-				k, err := unix.Splice(fd, nil, int(socket), nil, n-sent, unix.SPLICE_F_NONBLOCK)
+				// The call never blocks, so it is raw: the scheduler would give the processor to another thread meanwhile.
+				k, _, errno := unix.RawSyscall6(unix.SYS_SPLICE, uintptr(fd), 0, socket, 0, uintptr(n-sent), unix.SPLICE_F_NONBLOCK)
 				switch {
-				case errors.Is(err, unix.EINTR):
-				case errors.Is(err, unix.EAGAIN):
+				case errno == unix.EINTR:
+				case errno == unix.EAGAIN:
 					return false
-				case err != nil:
-					serr = os.NewSyscallError("splice", err)
+				case errno != 0:
+					serr = os.NewSyscallError("splice", errno)
 					return true
 				case k == 0:
 					serr = io.ErrUnexpectedEOF

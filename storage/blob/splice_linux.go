@@ -166,6 +166,10 @@ func (r *Reader) fill(p *pipe, fd int, off, n int64) error {
 	return nil
 }
 
+// inspectedBlocks is the number of blocks that inspect reads at once. The copy is not sent, so it should take little of the
+// processor's cache.
+const inspectedBlocks = 2
+
 // inspect reads and verifies a run of blocks at most. It returns how many bytes of the range come before the first damage,
 // and the damage.
 func (r *Reader) inspect(off, n int64) (int64, error) {
@@ -173,7 +177,7 @@ func (r *Reader) inspect(off, n int64) (int64, error) {
 	defer r.d.bufs.put(buf)
 	first, last := off/blockSize, (off+n-1)/blockSize
 	for block := first; block <= last; {
-		count := min(int64(len(buf.p)/stride), last-block+1)
+		count := min(inspectedBlocks, int64(len(buf.p)/stride), last-block+1)
 		length := min(count*stride, blocksLen(r.place.size)-block*stride)
 		got, rerr := r.h.file.ReadAt(buf.p[:length], r.place.body()+block*stride)
 		for i := range count {
