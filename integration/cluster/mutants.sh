@@ -20,6 +20,8 @@ r=storage/kv/replicated long='-faults.histories 10'
 mutant 'a follower reads without asking' $r/read.go 's/if g.current() {/if true {/' $r 'TestLeases'
 mutant 'a write leaves leases in force' $r/lease.go 's/if none {/if none || true {/' $r 'TestLeases'
 mutant 'a new leader ignores old leases' $r/lease.go 's/l.elected); d > 0/l.elected); d > time.Hour/' $r 'TestLeases'
+mutant 'a leader alone prolongs its lease' $r/lease.go 's,voters\[len(voters)/2\],voters[0],' $r TestMinorityRefuses
+mutant 'a renewed lease is not taken back' $r/read.go 's/p, lease, _ = l.point(follower)/p, _, _ = l.point(""); lease = l.lease()/' $r TestLeasesAre
 mutant 'an unknown outcome is retried' $r/commit.go 's/|| errors.Is(err, peer.ErrUnreachable)/|| err != nil/' $r TestFaults "$long"
 mutant 'the log is cut before the state is synced' $r/snapshot.go 's/err, l.st.cfg.State.Sync()/err/' $r TestFaults "$long"
 mutant 'the log is not synced' storage/kv/local/commit.go 's/ApplyNoSyncWait(pb, pebble.Sync)/Apply(pb, pebble.NoSync)/' $r TestFaults "$long"

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -155,6 +156,41 @@ func inThree(t *testing.T, f func(*testing.T, *cluster)) {
 		}()
 		f(t, c)
 	})
+}
+
+// Large events are sent compressed: the first watcher gets them from the store, and the second from the server's cache.
+func TestLargeEvents(t *testing.T) {
+	c, err := openOne(vfs.NewMem())
+	must(t, err)
+	defer c.Close()
+	from := put(t, c, "first")
+	keeper, err := c.Watch(t.Context(), kv.Control, from)
+	must(t, err)
+	defer keeper.Close()
+	var want []kv.Event
+	for n := range 40 { // more than a feed keeps
+		b, e := new(kv.Batch), kv.Event{Deletes: [][]byte{[]byte("first")}}
+		for row := range 1 + n%2*99 {
+			p := kv.KV{Key: fmt.Appendf(nil, "%02d", row), Value: fmt.Appendf(nil, "%100d", n*row)}
+			b.Put(p.Key, p.Value)
+			e.Puts = append(e.Puts, p)
+		}
+		b.Delete(e.Deletes[0])
+		res, err := c.Commit(t.Context(), kv.Control, b)
+		must(t, err)
+		_, err = keeper.Next(t.Context())
+		must(t, err)
+		e.Index = res.Index
+		want = append(want, e)
+	}
+	late, err := c.Watch(t.Context(), kv.Control, from)
+	must(t, err)
+	defer late.Close()
+	for _, e := range want {
+		if got, err := late.Next(t.Context()); err != nil || !reflect.DeepEqual(got, e) {
+			t.Fatalf("got event %d with %d rows (%v), want %d with %d", got.Index, len(got.Puts), err, e.Index, len(e.Puts))
+		}
+	}
 }
 
 // An iterator gives the same rows in both directions and after any seek, across the ends of its pages.

@@ -27,7 +27,7 @@ var (
 )
 
 const (
-	faultShards = 2
+	faultShards = 4 // so one of three members leads two
 	faultKeys   = 4
 )
 
