@@ -1,6 +1,7 @@
 package queryserver
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -20,7 +21,7 @@ func (r *exchange) respond(out Result, err error) {
 	failure := &queryerr.Error{Status: fasthttp.StatusOK}
 	switch { // the documents are not copied, because nothing else uses them
 	case err == nil:
-		res.SetBodyRaw(r.document(out))
+		res.SetBodyRaw(r.document(res.SwapBody(nil)[:0], out))
 	case r.isEC2():
 		failure = queryerr.From(err)
 		res.SetBodyRaw(failure.AppendXML(nil, r.RequestID))
@@ -42,6 +43,9 @@ func (r *exchange) respond(out Result, err error) {
 		e.Operation = r.service.Name + ":" + r.Action
 	}
 	r.cfg.Observer.Observe(&e)
+	if len(res.Body()) == len(output) && cap(output) <= maxKeptDocument { // it was not packed
+		res.SwapBody(output) // for the next response
+	}
 }
 
 // namespace returns the XML namespace of responses. EC2's contains the API version of the request.
@@ -57,8 +61,8 @@ func (r *exchange) namespace() string {
 }
 
 // document returns the XML document of a successful response.
-func (r *exchange) document(out Result) []byte {
-	w := queryxml.NewWriter(make([]byte, 0, 4096))
+func (r *exchange) document(buf []byte, out Result) []byte {
+	w := queryxml.NewWriter(slices.Grow(buf, 4096))
 	w.Header()
 	w.OpenRoot(r.Action+"Response", r.namespace())
 	if r.isEC2() {
@@ -99,6 +103,8 @@ func (r *exchange) errorDocument(e *queryerr.Error) []byte {
 const (
 	// packable is the maximum size of responses that are compressed. Larger ones would not fit into one read.
 	packable = 48 << 10
+	// maxKeptDocument is the size of the largest buffer that a connection keeps.
+	maxKeptDocument = 128 << 10
 )
 
 // pack compresses a response if the client accepts this and the result is small enough to be sent without delay. The AWS
