@@ -127,8 +127,8 @@ func allowAll(egress bool) ACLEntry {
 // defaultDHCP returns the account's default DHCP options. It makes them if the account has none.
 func (tx *Tx) defaultDHCP() *DHCPOptions {
 	st := tx.state()
-	for _, id := range st.dhcps.byAccount[tx.account] {
-		if o := need(tx, st.dhcps, id); o != nil && o.Default {
+	for _, known := range st.dhcps.of(tx.account) {
+		if o := need(tx, st.dhcps, known.ID); o != nil && o.Default {
 			return o
 		}
 	}

@@ -5,7 +5,9 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/RaduBerinde/btreemap"
 	"github.com/tinylib/msgp/msgp"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
@@ -114,21 +116,17 @@ func (t *table[T]) of(account string) []*T { return t.after(account, "", 0) }
 // after returns at most n records of an account, sorted by id, whose ids are greater than id. If n is less than 1, it
 // returns all of them.
 func (t *table[T]) after(account, id string, n int) []*T {
-	ids := t.byAccount[account]
-	if id != "" {
-		at, found := slices.BinarySearch(ids, id)
-		if found {
-			at++
-		}
-		ids = ids[at:]
+	most := t.byAccount.count(account)
+	if n > 0 {
+		most = min(most, n)
 	}
-	if n > 0 && n < len(ids) {
-		ids = ids[:n]
+	all := make([]*T, 0, most)
+	if most == 0 {
+		return all
 	}
-	all := make([]*T, 0, len(ids))
-	for _, id := range ids {
-		if v := t.get(id); v != nil {
-			all = append(all, v)
+	for id := range t.byAccount[account].Ascend(btreemap.GT(id), btreemap.Max[string]()) {
+		if all = append(all, t.get(id)); len(all) == most {
+			break
 		}
 	}
 	return all
@@ -169,25 +167,29 @@ func (x index) ids(key string) iter.Seq[string] { return maps.Keys(x[key]) }
 func (x index) count(key string) int            { return len(x[key]) }
 
 // sorted maps a key to ids in ascending order, for listings that return pages.
-type sorted map[string][]string
+type sorted map[string]*btreemap.BTreeMap[string, struct{}]
 
 func (x sorted) add(key, id string) {
 	if key == "" {
 		return
 	}
-	if at, found := slices.BinarySearch(x[key], id); !found {
-		x[key] = slices.Insert(x[key], at, id)
+	if x[key] == nil {
+		x[key] = btreemap.New[string, struct{}](16, strings.Compare)
 	}
+	x[key].ReplaceOrInsert(id, struct{}{})
 }
 
 func (x sorted) del(key, id string) {
-	at, found := slices.BinarySearch(x[key], id)
-	if !found {
-		return
-	}
-	if x[key] = slices.Delete(x[key], at, at+1); len(x[key]) == 0 {
-		delete(x, key)
+	if ids := x[key]; ids != nil {
+		if ids.Delete(id); ids.Len() == 0 {
+			delete(x, key)
+		}
 	}
 }
 
-func (x sorted) count(key string) int { return len(x[key]) }
+func (x sorted) count(key string) int {
+	if x[key] == nil {
+		return 0
+	}
+	return x[key].Len()
+}
