@@ -113,6 +113,9 @@ func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.
 		err = unable(err)
 	}
 	m := success().Bytes([]byte(sv.store.Leader(kv.Control))).Bytes([]byte(strings.Join(sv.node.Down(), " ")))
+	if pack {
+		size /= 4
+	}
 	m = append(c.AnswerBuffer(len(m)+size), m...)
 	for _, e := range events {
 		if pack {
