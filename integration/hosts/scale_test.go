@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"os/exec"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -28,15 +31,15 @@ var (
 // BenchmarkManyInstances launches instances of the test driver, 20 a call: on a single machine, and on 20
 // compute-only hosts of one or three members that have the store.
 //
-// All share this machine. With "apart", the hosts get only the processor time that the other members and the clients leave, as if
-// they had processors of their own. The rate at which instances begin to run is limited by this machine either way.
+// All share this machine. With "apart", what answers the API shares one processor with the clients. The hosts have another; for
+// a single machine that is only its libvirtd. The rate at which instances begin to run is limited by this machine either way.
 func BenchmarkManyInstances(b *testing.B) {
 	for _, c := range []struct {
 		name          string
 		stores, hosts int
 		apart         bool
 	}{
-		{"single", 0, 1, false},
+		{"single", 0, 1, false}, {"single,apart", 0, 1, true},
 		{"stores=1,hosts=20", 1, 20, false}, {"stores=1,hosts=20,apart", 1, 20, true},
 		{"stores=3,hosts=20", 3, 20, false}, {"stores=3,hosts=20,apart", 3, 20, true},
 	} {
@@ -48,10 +51,8 @@ func BenchmarkManyInstances(b *testing.B) {
 				r = scaleRegion(b, c.stores, c.hosts, "--election-timeout", "2s", "--host-lease", "1m")
 			}
 			r.ec2 = slices.Concat(r.stores, r.hosts)[0].client()
-			for _, h := range r.hosts {
-				if c.apart {
-					h.run(b, "sh", "-c", `for pid in $(pgrep --ns $0 --nslist net); do chrt --all-tasks --idle --pid 0 $pid; done; :`, fmt.Sprint(h.PID()))
-				}
+			if c.apart {
+				setApart(b, r)
 			}
 			hosts, stores, began := cpuTime(b, r.hosts), cpuTime(b, r.stores), time.Now()
 			launchMany(b, r)
@@ -69,6 +70,22 @@ func BenchmarkManyInstances(b *testing.B) {
 			b.ReportMetric((cpuTime(b, r.stores) - stores).Seconds(), "cpu-s/store")
 		})
 	}
+}
+
+// setApart binds the processes of a region to two processors.
+func setApart(b *testing.B, r *region) {
+	const bind = `for pid in %s; do taskset --all-tasks --cpu-list --pid %s $pid; done; :`
+	for _, h := range r.hosts {
+		h.run(b, "sh", "-c", fmt.Sprintf(bind, fmt.Sprintf("$(pgrep --ns %d --nslist net)", h.PID()), "1"))
+	}
+	pids := fmt.Sprint(os.Getpid(), " ", slices.Concat(r.stores, r.hosts)[0].PID())
+	for _, s := range r.stores {
+		pids += fmt.Sprint(" ", s.PID())
+	}
+	output(b, exec.Command("sh", "-c", fmt.Sprintf(bind, pids, "0")))
+	all := fmt.Sprint("0-", runtime.NumCPU()-1)
+	b.Cleanup(func() { output(b, exec.Command("sh", "-c", fmt.Sprintf(bind, fmt.Sprint(os.Getpid()), all))) })
+	time.Sleep(1500 * time.Millisecond) // until the runtimes have adjusted GOMAXPROCS
 }
 
 // BenchmarkOneMoreHost compares what 3 stores and 20 hosts with 5,000 instances use at rest, with and without further hosts.
