@@ -92,6 +92,36 @@ func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
 	})
 }
 
+func TestLargeCommandsAreCompressedIfAllReadThat(t *testing.T) {
+	withThree(t, func(t *testing.T, c *cluster) {
+		logged := func(value string) (n int) {
+			c.must(put(c.member("a"), kv.Control, "k", value))
+			c.want("b", kv.Control, "k", value)
+			v, err := c.member("b").cfg.Log.View(t.Context(), kv.Control)
+			c.must(err)
+			it := v.Scan(kv.ScanOptions{})
+			for ok := it.First(); ok; ok = it.Next() {
+				n = max(n, len(it.Value()))
+			}
+			c.must(errors.Join(it.Close(), v.Close()))
+			return n
+		}
+		const size = 50_000
+		time.Sleep(time.Second)
+		if n := logged(strings.Repeat("x", size)); n > size/10 {
+			t.Errorf("the entry has %d bytes", n)
+		}
+		c.stop("c") // it may come back in another version
+		time.Sleep(time.Second)
+		if n := logged(strings.Repeat("y", size)); n < size {
+			t.Errorf("the entry has %d bytes while a member is away", n)
+		}
+		c.must(c.start("c"))
+		c.settle()
+		c.compare()
+	})
+}
+
 func TestMinorityRefuses(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		c.must(put(c.member("a"), 0, "k", 1))

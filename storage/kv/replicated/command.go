@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/hashicorp/raft"
+	"github.com/klauspost/compress/s2"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -15,7 +16,13 @@ const (
 	commandBegin  = 0 // the first command of a leader; it changes nothing
 	commandBatch  = 1
 	commandDigest = 2 // see Compare; its batch is empty
+	commandPacked = 3 // a command of another format, compressed with S2
+
+	newestFormat = commandPacked
 )
+
+// minPacked is the size of the smallest command that is compressed.
+const minPacked = 8 << 10
 
 // proposalID is chosen at random.
 type proposalID [2]uint64
@@ -45,10 +52,27 @@ func AppendBatch(m peer.Message, b *kv.Batch) peer.Message {
 	return m
 }
 
+// pack compresses a large command of the control shard, whose rows are much alike, if all members can read that.
+func (g *group) pack(data []byte) []byte {
+	if g.shard != kv.Control || len(data) < minPacked || len(data) > messageLen || !g.allRead(commandPacked) {
+		return data
+	}
+	return append([]byte{commandPacked}, s2.Encode(nil, data)...)
+}
+
 // decodeCommand returns the command of an entry. If it does not count, that is one that changes nothing.
 func decodeCommand(e *raft.Log) (command, error) {
 	d := peer.Decoder{Rest: e.Data}
 	format := d.Uint()
+	if format == commandPacked {
+		if n, err := s2.DecodedLen(d.Rest); err != nil || n > messageLen {
+			return command{}, peer.ErrMalformed
+		}
+		if d.Rest, d.Err = s2.Decode(nil, d.Rest); d.Err != nil {
+			return command{}, d.Err
+		}
+		format = d.Uint()
+	}
 	switch format {
 	case commandBegin:
 		return command{}, d.Err

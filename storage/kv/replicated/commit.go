@@ -155,6 +155,7 @@ func (g *group) append(ctx context.Context, term uint64, data []byte) error {
 	if l == nil || l.term != term || !l.ready.Load() || g.paused() {
 		return errNotLeader
 	}
+	data = g.pack(data)
 	err := g.await(ctx, func() error { // no lease may be granted while the entry can be committed, even if the caller has left
 		l.beginWrite()
 		defer l.endWrite()
