@@ -20,7 +20,7 @@ r=storage/kv/replicated long='-faults.histories 10'
 mutant 'a follower reads without asking' $r/read.go 's/if g.current() {/if true {/' $r 'TestLeases'
 mutant 'a write leaves leases in force' $r/lease.go 's/if none {/if none || true {/' $r 'TestLeases'
 mutant 'a new leader ignores old leases' $r/lease.go 's/l.elected); d > 0/l.elected); d > time.Hour/' $r 'TestLeases'
-mutant 'a leader alone prolongs its lease' $r/lease.go 's,voters\[len(voters)/2\],voters[0],' $r TestMinorityRefuses
+mutant 'a leader alone prolongs its lease' $r/lease.go 's,voters\[len(voters)/2\],voters[0],' $r TestLeaderAlone
 mutant 'a renewed lease is not taken back' $r/read.go 's/p, lease, _ = l.point(follower)/p, _, _ = l.point(""); lease = l.lease()/' $r TestLeasesAre
 mutant 'an unknown outcome is retried' $r/commit.go 's/|| errors.Is(err, peer.ErrUnreachable)/|| err != nil/' $r TestFaults "$long"
 mutant 'the log is cut before the state is synced' $r/snapshot.go 's/err, l.st.cfg.State.Sync()/err/' $r TestFaults "$long"
@@ -33,7 +33,7 @@ mutant 'an outdated disk is believed' storage/mirror/mirror.go 's/epochs\[i\] !=
 mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyMember/keys
 mutant 'a member from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestMemberFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout
-mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/' $r TestMemberWithALater
+mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/; /VerifyLeader/d' $r TestMemberWithALater
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
 mutant 'the copy on a second machine is spare' storage/repair/replicate.go 's/ && !standsIn(rg, p, id)//' storage/repair TestReplicatorKeeps
 mutant 'a late connection is dropped' storage/peer/link.go 's/c.Release()/c.Close()/' storage/peer TestCallers

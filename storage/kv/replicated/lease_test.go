@@ -42,3 +42,18 @@ func TestLeasesAreRenewedTogether(t *testing.T) {
 		}
 	})
 }
+
+// A leader that is cut off steps down only after Config.Election. Its lease ends before that.
+func TestLeaderAloneLosesItsLease(t *testing.T) {
+	withThree(t, func(t *testing.T, c *cluster) {
+		c.must(put(c.member("a"), 0, "k", 1))
+		c.isolate("a")
+		time.Sleep(200 * time.Millisecond)
+		if !c.member("a").Leads(0) {
+			t.Fatal("the member does not lead")
+		}
+		if v, err := c.member("a").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
+			t.Errorf("it reads %q, %v, want ErrUnavailable", v.Data, err)
+		}
+	})
+}
