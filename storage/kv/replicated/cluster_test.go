@@ -246,30 +246,6 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 	}
 }
 
-// The clock is that of synctest, so the times do not depend on the machine.
-func TestFailover(t *testing.T) {
-	withThree(t, func(t *testing.T, c *cluster) {
-		var took []time.Duration
-		for i := range *kills {
-			time.Sleep(time.Second + time.Duration(c.rng.Int64N(int64(time.Second))))
-			c.settle()
-			leader, others := c.leader(0)
-			c.must(put(c.member(leader), 0, "k", i))
-			begun := time.Now()
-			c.isolate(leader) // silence takes longer to notice than a closed connection
-			c.must(put(c.member(others[0]), 0, "other", i))
-			took = append(took, time.Since(begun))
-			c.want(others[1], 0, "k", i)
-			c.net.Cut(nil)
-		}
-		slices.Sort(took)
-		t.Logf("%d leaders lost: median %v, p99 %v", len(took), took[len(took)/2], took[len(took)*99/100])
-		if took[len(took)/2] > 2*time.Second {
-			t.Errorf("writes went on after %v", took)
-		}
-	})
-}
-
 func TestCompareFindsAReplicaThatDiffers(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		c.must(put(c.member("c"), 0, "k", 1))

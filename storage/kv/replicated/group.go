@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,6 +39,7 @@ type group struct {
 	leading   atomic.Pointer[leadership] // of the last term in which this member was elected
 	committed atomic.Pointer[readPoint]  // the latest that a leader has told
 	reading   reading
+	campaign  campaign
 	importing turn
 	digest    atomic.Pointer[digest]
 	outdated  atomic.Bool               // see witness.go
@@ -79,6 +79,7 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 	if g.raft, err = raft.NewRaft(c, machine{g}, g.log, g.log, g.log, transport{g}); err != nil {
 		return nil, err
 	}
+	g.raft.RegisterObserver(raft.NewObserver(nil, false, g.observe))
 	close(g.started)
 	if voters := g.voters(); len(voters) == 1 && voters[0] == st.id {
 		g.checkLeader()
@@ -127,29 +128,6 @@ func (g *group) voters() (ids []string) {
 		}
 	}
 	return ids
-}
-
-// watchLeaders starts an election soon after a leader was silent for Config.Election. The library looks so rarely that it
-// may take three times as long.
-func (st *Store) watchLeaders() {
-	for peer.Sleep(st.life, st.cfg.Election/10+rand.N(st.cfg.Election/3)) {
-		if err := errors.Join(st.cfg.State.Err(), st.cfg.Log.Err()); err != nil {
-			st.fail(err)
-		}
-		for _, g := range st.groups {
-			if g.raft.State() == raft.Follower && g.leader() != "" && time.Since(g.raft.LastContact()) > st.cfg.Election {
-				g.checkLeader()
-			}
-		}
-	}
-}
-
-// checkLeader makes a follower look at once whether its leader is silent, which it does when its timeout gets shorter.
-func (g *group) checkLeader() {
-	c := g.raft.ReloadableConfig()
-	for _, c.HeartbeatTimeout = range []time.Duration{g.st.cfg.Election - 1, g.st.cfg.Election} {
-		_ = g.raft.ReloadConfig(c) // both are valid
-	}
 }
 
 // await runs f, which waits for a future of the library, until ctx is done or the member stops.

@@ -27,7 +27,8 @@ type reading struct {
 	rounds  atomic.Uint64 // questions that were begun
 	revoked atomic.Uint64 // number of times that a leader has taken leases back
 	last    atomic.Pointer[readPoint]
-	used    atomic.Bool // there was a read after the last question
+	used    atomic.Bool                        // there was a read after the last question
+	cancel  atomic.Pointer[context.CancelFunc] // of the last question
 }
 
 func (r *reading) leased(p *readPoint) bool {
@@ -100,6 +101,9 @@ func (g *group) readPoint(ctx context.Context) (*readPoint, error) {
 // ask asks the leader for a read point. The same call renews the leases that this member uses in the leader's other shards.
 // The caller holds reading.asking.
 func (g *group) ask(ctx context.Context) (*readPoint, error) {
+	ctx, cancel := context.WithTimeout(ctx, g.st.cfg.Election)
+	defer cancel()
+	g.reading.cancel.Store(&cancel)
 	leader, groups, request := g.leader(), []*group{g}, g.request(opRead)
 	for _, other := range g.st.groups {
 		if other.leader() == leader && other.reading.expiring() && other.reading.asking.tryLock() {
@@ -116,8 +120,6 @@ func (g *group) ask(ctx context.Context) (*readPoint, error) {
 		g.reading.used.Store(false)
 		points[i] = &readPoint{leader: leader, round: g.reading.rounds.Add(1), revoked: g.reading.revoked.Load()}
 	}
-	ctx, cancel := context.WithTimeout(ctx, g.st.cfg.Election)
-	defer cancel()
 	asked := time.Now()
 	d := g.call(ctx, leader, request)
 	for i, p := range points { // the version before answers only for the first

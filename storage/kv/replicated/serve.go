@@ -100,6 +100,9 @@ func (g *group) serveJSON(d *peer.Decoder, req any) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	if r, ok := resp.(*raft.RequestPreVoteResponse); ok && r.Granted {
+		r.Granted = g.grants(req.(*raft.RequestPreVoteRequest))
+	}
 	return json.Marshal(resp)
 }
 

@@ -112,7 +112,8 @@ type cluster struct {
 	rng     *rand.Rand
 	disks   map[string]*vfs.MemFS
 	members []replicated.Member
-	copied  bool // members that start are told that their disks are copies
+	copied  bool         // members that start are told that their disks are copies
+	lag     atomic.Int64 // nanoseconds that most messages take longer
 
 	mu      sync.Mutex
 	running map[string]*member
@@ -124,7 +125,7 @@ func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
 		if rand.N(50) == 0 {
 			return rand.N(30 * time.Millisecond)
 		}
-		return rand.N(time.Millisecond)
+		return rand.N(time.Millisecond) + time.Duration(c.lag.Load())
 	}
 	t.Cleanup(func() {
 		c.net.Cut(nil)

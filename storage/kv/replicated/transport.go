@@ -146,6 +146,7 @@ func (t transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, req *r
 	} else if err != nil {
 		return err
 	}
+	t.announce(req)
 	return t.callJSON(id, opPreVote, req, resp)
 }
 
