@@ -85,7 +85,7 @@ func (s *Server) runInstances(ctx context.Context, c *Call, in *model.RunInstanc
 		return nil, err
 	}
 	out := &model.Reservation{
-		Groups: []model.GroupIdentifier{}, Instances: []model.Instance{}, OwnerId: new(res.Account), ReservationId: new(res.ID),
+		Groups: []model.GroupIdentifier{}, Instances: make([]model.Instance, 0, len(res.Instances)), OwnerId: new(res.Account), ReservationId: new(res.ID),
 	}
 	for _, i := range res.Instances {
 		shown := *s.encodeInstance(i, run.InstanceTags)

@@ -165,6 +165,10 @@ func (w *Writer) escape(s string) {
 	last := 0
 	for i := 0; i < len(s); {
 		c := s[i]
+		if c > '>' && c < utf8.RuneSelf || c > '&' && c < '<' { // letters, digits and most punctuation
+			i++
+			continue
+		}
 		if c >= utf8.RuneSelf {
 			r, n := utf8.DecodeRuneInString(s[i:])
 			if r == utf8.RuneError && n == 1 || r == 0xFFFE || r == 0xFFFF {

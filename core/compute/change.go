@@ -160,7 +160,7 @@ func (c *change) loadHosts() error {
 	if c.hosts != nil {
 		return nil
 	}
-	hosts := []schedule.Host{}
+	hosts := make([]schedule.Host, 0, c.s.knownHosts.len())
 	err := c.s.eachHost(c.v, func(h *Host) error {
 		vcpus, err := counter(c.v, usedVCPUsRow(h.ID))
 		mib, err2 := counter(c.v, usedMemoryRow(h.ID))

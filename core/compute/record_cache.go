@@ -41,6 +41,13 @@ func (m *recordCache[T]) set(key []byte, rev kv.Index, v T) {
 	m.put(string(key), cachedRecord[T]{rev, v})
 }
 
+// len returns the number of records that were used recently.
+func (m *recordCache[T]) len() int {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return len(m.young)
+}
+
 // drop removes the record of a deleted row.
 func (m *recordCache[T]) drop(key []byte) {
 	m.mu.Lock()

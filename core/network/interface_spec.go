@@ -62,8 +62,8 @@ func (s *Service) defaultSubnet(account, zone string) (*Subnet, error) {
 		if zone != "" && z.Name != zone {
 			continue
 		}
-		for _, sub := range st.subnets.pick(st.inVPC.subnets.ids(d.VPC)) {
-			if sub.DefaultForZone && sub.Zone == z.Name {
+		for id := range st.inVPC.subnets.ids(d.VPC) {
+			if sub := st.subnets.get(id); sub != nil && sub.DefaultForZone && sub.Zone == z.Name { // a zone has at most one
 				return sub, nil
 			}
 		}

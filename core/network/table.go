@@ -133,7 +133,8 @@ func (t *table[T]) after(account, id string, n int) []*T {
 }
 
 func (t *table[T]) pick(ids iter.Seq[string]) []*T {
-	sorted := slices.Sorted(ids)
+	sorted := slices.AppendSeq(make([]string, 0, 8), ids)
+	slices.Sort(sorted)
 	all := make([]*T, 0, len(sorted))
 	for _, id := range sorted {
 		if v := t.get(id); v != nil {

@@ -63,6 +63,7 @@ type member struct {
 	// The items of a list are much alike, so the last element with this name often predicts the next.
 	xml   []byte  // from its start tag to its end tag
 	json  []byte  // its translation
+	item  bool    // it was in the list of this name, so it has another tag
 	after *member // the member that followed it
 }
 
@@ -122,7 +123,7 @@ func (t *translator) tag() (read []byte) {
 }
 
 // element translates the next element, which is the value of a member or in its list.
-func (t *translator) element(m *member) {
+func (t *translator) element(m *member, item bool) {
 	if m.xml == nil {
 		t.seen = append(t.seen, m)
 	} else if rest, same := bytes.CutPrefix(t.rest, m.xml); same {
@@ -145,7 +146,7 @@ func (t *translator) element(m *member) {
 	default:
 		t.content(m)
 	}
-	m.xml, m.json = from[:len(from)-len(t.rest)], t.out[at:]
+	m.xml, m.json, m.item = from[:len(from)-len(t.rest)], t.out[at:], item
 }
 
 // content translates the rest of an element.
@@ -183,10 +184,21 @@ func (t *translator) children(begin, end string, list *member) {
 			m = t.successor(before, name)
 			t.out = append(t.out, m.key...)
 		}
-		t.element(m)
-		before = m
+		t.element(m, list != nil)
+		if before = m; list == nil {
+			before = t.repeat(m)
+		}
 	}
 	t.out = append(t.out, end...)
+}
+
+// repeat translates the members after m as long as they are the same as the last time, and returns the last one.
+func (t *translator) repeat(m *member) *member {
+	for ; m.after != nil && m.after.xml != nil && !m.after.item && bytes.HasPrefix(t.rest, m.after.xml); m = m.after {
+		t.rest = t.rest[len(m.after.xml):]
+		t.out = append(append(append(t.out, ','), m.after.key...), m.after.json...)
+	}
+	return m
 }
 
 func appendString(b []byte, s string) []byte {

@@ -29,6 +29,10 @@ func TestResponse(t *testing.T) {
 		`<Names><member>a</member><member><B>b</B></member></Names>`:                   `{"names":["a",{"b":"b"}]}`,
 		`<s><item><a><b>1</b></a><c>2</c></item><item><a><b>1</b></a><d>2</d></item><item><a><b>12</b></a></item></s>`: `{"s":{"items":[` +
 			`{"a":{"b":"1"},"c":"2"},{"a":{"b":"1"},"d":"2"},{"a":{"b":"12"}}]}}`,
+		`<s><item><a>1</a><B><member>2</member></B></item><item><a>1</a><member>2</member></item></s>`: `{"s":{"items":[` +
+			`{"a":"1","b":["2"]},{"a":"1","member":"2"}]}}`,
+		`<s><item><a>1</a><b>2</b><c>3</c></item><item><a>4</a><b>2</b><c>3</c><b>5</b></item></s>`: `{"s":{"items":[` +
+			`{"a":"1","b":"2","c":"3"},{"a":"4","b":"2","c":"3","b":"5"}]}}`,
 		`<keyMaterial>s</keyMaterial><a>1</a>`:                                                    `{"keyMaterial":"` + hidden + `","a":"1"}`,
 		`<Secrets><member><a>s</a><b/></member></Secrets><userData/><a>1</a>`:                     `{"secrets":"` + hidden + `","userData":"` + hidden + `","a":"1"}`,
 		`<urls><item>http://a/?b&amp;X-Amz-Signature=s</item></urls><clientToken>t</clientToken>`: `{"urls":{"items":["` + hidden + `"]},"clientToken":"t"}`,

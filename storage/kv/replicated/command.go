@@ -3,6 +3,7 @@ package replicated
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 	"github.com/klauspost/compress/s2"
@@ -52,12 +53,39 @@ func AppendBatch(m peer.Message, b *kv.Batch) peer.Message {
 	return m
 }
 
-// pack compresses a large command of the control shard, whose rows are much alike, if all members can read that.
-func (g *group) pack(data []byte) []byte {
+// packer compresses commands.
+type packer struct {
+	buffers sync.Pool // of *[]byte
+	plain   sync.Map  // by the address of a compressed command that is being committed: what it has
+}
+
+// pack compresses a large command of the control shard, whose rows are much alike, if all members can read that. The caller
+// must call done when the command is applied or has failed.
+func (g *group) pack(data []byte) (packed []byte, done func()) {
 	if g.shard != kv.Control || len(data) < minPacked || len(data) > messageLen || !g.allRead(commandPacked) {
-		return data
+		return data, func() {}
 	}
-	return append([]byte{commandPacked}, s2.Encode(nil, data)...)
+	p := &g.packer
+	buf, ok := p.buffers.Get().(*[]byte)
+	if !ok {
+		buf = new([]byte)
+	}
+	defer p.buffers.Put(buf)
+	*buf = s2.Encode((*buf)[:cap(*buf)], data)
+	packed = append([]byte{commandPacked}, *buf...)
+	p.plain.Store(&packed[0], data)
+	return packed, func() { p.plain.Delete(&packed[0]) }
+}
+
+// unpacked spares the leader the work of decompressing an entry that it has just compressed. It returns others as they are.
+func (p *packer) unpacked(e *raft.Log) *raft.Log {
+	if len(e.Data) > 0 && e.Data[0] == commandPacked {
+		if data, ok := p.plain.Load(&e.Data[0]); ok {
+			e = new(*e)
+			e.Data = data.([]byte)
+		}
+	}
+	return e
 }
 
 // decodeCommand returns the command of an entry. If it does not count, that is one that changes nothing.

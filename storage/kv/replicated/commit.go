@@ -155,7 +155,8 @@ func (g *group) append(ctx context.Context, term uint64, data []byte) error {
 	if l == nil || l.term != term || !l.ready.Load() || g.paused() {
 		return errNotLeader
 	}
-	data = g.pack(data)
+	data, done := g.pack(data)
+	defer done()
 	err := g.await(ctx, func() error { // no lease may be granted while the entry can be committed, even if the caller has left
 		l.beginWrite()
 		defer l.endWrite()
@@ -172,7 +173,7 @@ func (g *group) append(ctx context.Context, term uint64, data []byte) error {
 type machine struct{ *group }
 
 func (m machine) Apply(e *raft.Log) any {
-	c, err := decodeCommand(e)
+	c, err := decodeCommand(m.packer.unpacked(e))
 	if err != nil {
 		m.st.fail(fmt.Errorf("shard %d, entry %d: %w", m.shard, e.Index, err))
 	}

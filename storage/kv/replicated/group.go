@@ -40,6 +40,7 @@ type group struct {
 	committed atomic.Pointer[readPoint]  // the latest that a leader has told
 	reading   reading
 	campaign  campaign
+	packer    packer
 	importing turn
 	digest    atomic.Pointer[digest]
 	outdated  atomic.Bool               // see witness.go
