@@ -33,7 +33,7 @@ func (c *cleaner) response(t *translator, output []byte) any {
 	if next := string(t.peek()); empty || next == "" || next == "ResponseMetadata" {
 		return nil
 	}
-	t.content(t.member(nil))
+	t.content(&t.root)
 	return audit.Compact(t.out)
 }
 
@@ -50,11 +50,12 @@ type translator struct {
 	*cleaner
 	rest    []byte
 	out     []byte
-	members map[string]*member
+	root    member
+	members int       // below root
 	seen    []*member // in this response
 }
 
-// member is what a translator has found out about a name.
+// member is what a translator has found out about a name at one place of a document.
 type member struct {
 	name   string
 	secret bool
@@ -63,8 +64,11 @@ type member struct {
 	// The items of a list are much alike, so the last element with this name often predicts the next.
 	xml   []byte  // from its start tag to its end tag
 	json  []byte  // its translation
-	item  bool    // it was in the list of this name, so it has another tag
+	first *member // its first child
 	after *member // the member that followed it
+
+	children map[string]*member
+	item     *member // if it is a list
 }
 
 // reset forgets a response.
@@ -73,33 +77,36 @@ func (t *translator) reset() {
 		m.xml, m.json = nil, nil
 	}
 	t.cleaner, t.rest, t.out, t.seen = nil, nil, t.out[:0], t.seen[:0]
-	if cap(t.out) > maxKeptBytes || len(t.members) > maxKeptMembers {
+	if cap(t.out) > maxKeptBytes || t.members > maxKeptMembers {
 		*t = translator{}
 	}
 }
 
-func (t *translator) member(name []byte) *member {
-	m := t.members[string(name)]
+// child returns the member with a name within parent. guess may be nil.
+func (t *translator) child(parent, guess *member, name []byte) *member {
+	if guess != nil && guess.name == string(name) {
+		return guess
+	}
+	m := parent.children[string(name)]
 	if m == nil {
 		m = &member{name: string(name)}
 		m.secret, m.key = secret(m.name), append(appendString(nil, queryerr.Name(m.name)), ':')
-		if t.members == nil {
-			t.members = map[string]*member{}
+		if parent.children == nil {
+			parent.children = map[string]*member{}
 		}
-		t.members[m.name] = m
+		parent.children[m.name] = m
+		t.members++
 	}
 	return m
 }
 
-// successor is member for a name that follows another member, which may be nil.
-func (t *translator) successor(before *member, name []byte) *member {
-	if before == nil {
-		return t.member(name)
+// items returns the member that stands for the elements of a list. It is no child, because their tag is not its name.
+func (t *translator) items(list *member, name string) *member {
+	if list.item == nil || list.item.name != name {
+		list.item = &member{name: name}
+		t.members++
 	}
-	if before.after == nil || before.after.name != string(name) {
-		before.after = t.member(name)
-	}
-	return before.after
+	return list.item
 }
 
 // peek returns the name of the next element; nothing if an end tag comes first.
@@ -123,7 +130,7 @@ func (t *translator) tag() (read []byte) {
 }
 
 // element translates the next element, which is the value of a member or in its list.
-func (t *translator) element(m *member, item bool) {
+func (t *translator) element(m *member) {
 	if m.xml == nil {
 		t.seen = append(t.seen, m)
 	} else if rest, same := bytes.CutPrefix(t.rest, m.xml); same {
@@ -146,7 +153,7 @@ func (t *translator) element(m *member, item bool) {
 	default:
 		t.content(m)
 	}
-	m.xml, m.json, m.item = from[:len(from)-len(t.rest)], t.out[at:], item
+	m.xml, m.json = from[:len(from)-len(t.rest)], t.out[at:]
 }
 
 // content translates the rest of an element.
@@ -162,43 +169,44 @@ func (t *translator) content(m *member) {
 		}
 		t.out = appendString(t.out, text)
 	case "member":
-		t.children("[", "]", m)
+		t.list("[", "]", t.items(m, m.name))
 	case "item": // EC2's lists
-		t.children(`{"items":[`, "]}", t.member([]byte("items")))
+		t.list(`{"items":[`, "]}", t.items(m, "items"))
 	default:
-		t.children("{", "}", nil)
+		t.structure(m)
 	}
 	t.tag()
 }
 
-// children translates the elements of a list, or the members of a structure if list is nil.
-func (t *translator) children(begin, end string, list *member) {
+// list translates the elements of a list.
+func (t *translator) list(begin, end string, item *member) {
 	t.out = append(t.out, begin...)
-	var before *member
-	for name := t.peek(); len(name) > 0; name = t.peek() {
-		m := list
-		if before != nil {
+	for n := 0; len(t.peek()) > 0; n++ {
+		if n > 0 {
 			t.out = append(t.out, ',')
 		}
-		if list == nil {
-			m = t.successor(before, name)
-			t.out = append(t.out, m.key...)
-		}
-		t.element(m, list != nil)
-		if before = m; list == nil {
-			before = t.repeat(m)
-		}
+		t.element(item)
 	}
 	t.out = append(t.out, end...)
 }
 
-// repeat translates the members after m as long as they are the same as the last time, and returns the last one.
-func (t *translator) repeat(m *member) *member {
-	for ; m.after != nil && m.after.xml != nil && !m.after.item && bytes.HasPrefix(t.rest, m.after.xml); m = m.after {
-		t.rest = t.rest[len(m.after.xml):]
-		t.out = append(append(append(t.out, ','), m.after.key...), m.after.json...)
+// structure translates the members of parent, which has at least one.
+func (t *translator) structure(parent *member) {
+	for next, separator := &parent.first, byte('{'); ; next, separator = &(*next).after, ',' {
+		if m := *next; m != nil && m.xml != nil && bytes.HasPrefix(t.rest, m.xml) {
+			t.rest, t.out = t.rest[len(m.xml):], append(append(append(t.out, separator), m.key...), m.json...)
+			continue
+		}
+		name := t.peek()
+		if len(name) == 0 {
+			break
+		}
+		m := t.child(parent, *next, name)
+		t.out = append(append(t.out, separator), m.key...)
+		t.element(m)
+		*next = m
 	}
-	return m
+	t.out = append(t.out, '}')
 }
 
 func appendString(b []byte, s string) []byte {

@@ -13,7 +13,7 @@ import (
 // the text of the error.
 const (
 	opCommit = 1 // batch -> index; or 0 and the condition that failed
-	opGet    = 2 // key -> revision, data
+	opGet    = 2 // keys -> revision and data of the first; then a status and these fields for some more
 	opIndex  = 3 // -> index
 	opView   = 4 // -> index; then the call goes on with frames of opGet and opScan, without a shard, until an empty one
 	opScan   = 5 // see scan
@@ -73,12 +73,16 @@ func decodeAnswer(answer []byte, err error) (*peer.Decoder, error) {
 		return nil, fmt.Errorf("%w: %v", errTryAnother, err)
 	}
 	d := &peer.Decoder{Rest: answer}
+	return d, decodeStatus(d)
+}
+
+func decodeStatus(d *peer.Decoder) error {
 	status := d.Uint()
 	if status == 0 {
-		return d, nil
+		return nil
 	}
 	all := statuses()
-	return nil, &serverError{text: string(d.Bytes()), kind: all[min(status, uint64(len(all)))-1]}
+	return &serverError{text: string(d.Bytes()), kind: all[min(status, uint64(len(all)))-1]}
 }
 
 func encodeValue(v kv.Value, err error) peer.Message {

@@ -37,10 +37,8 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 			return orFailure(sv.commit(ctx, s, b)), nil
 		}
 	case opGet:
-		ctx, cancel := context.WithTimeout(ctx, sv.patience)
-		defer cancel()
-		v, err := sv.store.Get(ctx, s, d.Bytes())
-		return encodeValue(v, unable(err)), d.Err
+		answer := sv.get(ctx, s, d)
+		return answer, d.Err
 	case opIndex:
 		err := sv.catchUp(ctx, s)
 		return orFailure(success().Uint(uint64(sv.store.Index(s))), err), nil

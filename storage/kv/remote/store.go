@@ -42,7 +42,8 @@ type Config struct {
 type Store struct {
 	cfg     Config
 	servers servers
-	feeds   []*feed // by shard
+	feeds   []*feed     // by shard
+	gets    []*getQueue // by shard
 
 	silent atomic.Pointer[[]string]
 
@@ -62,6 +63,7 @@ func Open(cfg Config) *Store {
 	st.life, st.end = context.WithCancel(context.Background())
 	for s := range kv.Shard(cfg.Shards) {
 		st.feeds = append(st.feeds, newFeed(st, s))
+		st.gets = append(st.gets, &getQueue{turn: make(chan struct{}, 1), waiting: map[*get]bool{}})
 	}
 	return st
 }
@@ -155,11 +157,6 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 		return nil
 	})
 	return res, err
-}
-
-// Get implements kv.Store.
-func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
-	return decodeValue(st.read(ctx, s, request(opGet, s).Bytes(key)))
 }
 
 // Index returns an index that includes every commit of a shard before the call. Watchers get the events up to it without delay.

@@ -1,0 +1,114 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+const (
+	// maxShared is the number of other Gets that one call takes along.
+	maxShared = 64
+	// maxQueued is how long a Get waits for the call of another, whose server may be lost.
+	maxQueued = 50 * time.Millisecond
+)
+
+// getQueue lets concurrent Gets of a shard share calls, so that a busy member needs few calls and connections. The one that has
+// the turn also asks for the keys of those that wait. They have begun before its call, so the answers are current for them.
+type getQueue struct {
+	turn chan struct{}
+
+	mu      sync.Mutex
+	waiting map[*get]bool
+}
+
+type get struct {
+	key    []byte
+	answer chan gotten // has room for one
+}
+
+type gotten struct {
+	kv.Value
+	err error
+}
+
+func (q *getQueue) add(key []byte) *get {
+	g := &get{key, make(chan gotten, 1)}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.waiting[g] = true
+	return g
+}
+
+func (q *getQueue) remove(g *get) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	delete(q.waiting, g)
+}
+
+// take removes Gets from the queue, and appends their keys to a request. If it brings no answer, they ask for themselves.
+func (q *getQueue) take(m peer.Message) (_ peer.Message, taken []*get) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for g := range q.waiting {
+		if len(taken) == maxShared {
+			break
+		}
+		m, taken = m.Bytes(g.key), append(taken, g)
+		delete(q.waiting, g)
+	}
+	return m, taken
+}
+
+// Get implements kv.Store.
+func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
+	if err := st.check(ctx, s); err != nil {
+		return kv.Value{}, err
+	}
+	q := st.gets[s]
+	own := q.add(key)
+	select {
+	case got := <-own.answer:
+		return got.Value, got.err
+	case q.turn <- struct{}{}:
+		defer func() { <-q.turn }()
+	case <-time.After(maxQueued):
+	case <-ctx.Done():
+	}
+	q.remove(own)
+	m, others := q.take(request(opGet, s).Bytes(key))
+	var got gotten
+	err := st.retry(ctx, s, func(ctx context.Context, server string) error {
+		answer, err := st.cfg.Node.Call(ctx, server, peer.Records, m)
+		if err != nil {
+			return fmt.Errorf("%w: %v", errTryAnother, err)
+		}
+		d := &peer.Decoder{Rest: answer}
+		got.Value, got.err = decodeValue(d, decodeStatus(d))
+		for ; len(others) > 0 && len(d.Rest) > 0; others = others[1:] { // the version before answers only for the first key
+			if v, err := decodeValue(d, decodeStatus(d)); err == nil || errors.Is(err, kv.ErrNotFound) {
+				others[0].answer <- gotten{v, err}
+			}
+		}
+		return got.err
+	})
+	return got.Value, err
+}
+
+// get answers for the keys of a request in turn, until one fails or the answer is large.
+func (sv server) get(ctx context.Context, s kv.Shard, d *peer.Decoder) (answer peer.Message) {
+	ctx, cancel := context.WithTimeout(ctx, sv.patience)
+	defer cancel()
+	for {
+		v, err := sv.store.Get(ctx, s, d.Bytes())
+		answer = append(answer, encodeValue(v, unable(err))...)
+		if len(d.Rest) == 0 || len(answer) >= pageLen || err != nil && !errors.Is(err, kv.ErrNotFound) {
+			return answer
+		}
+	}
+}
