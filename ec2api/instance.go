@@ -65,31 +65,37 @@ func (s *Server) encodeInstance(i *compute.Instance, tagged tags.Set) *model.Ins
 	return (&instanceView{srv: s, core: i, tagged: tagged}).form()
 }
 
-func (s *Server) makeForm(shown *instanceView) {
-	i := shown.core
-	launched := compute.Time(i.Launched)
-	shown.made = &model.Instance{
-		AmiLaunchIndex: new(i.LaunchIndex), ImageId: new(i.Image), InstanceId: new(i.ID), InstanceType: new(i.Type), KeyName: orNil(i.KeyName),
-		IamInstanceProfile: encodeProfile(i),
-		LaunchTime:         new(launched), Monitoring: &model.Monitoring{State: new(onOff(i.Monitoring))},
-		Placement:      s.encodePlacement(i),
-		PrivateDnsName: new(""), PublicDnsName: new(""), ProductCodes: []model.ProductCode{},
-		State: encodeState(i.State), StateTransitionReason: new(i.TransText), StateReason: encodeReason(i), Architecture: new(i.Architecture),
-		BlockDeviceMappings: encodeDisks(i), ClientToken: new(i.ClientToken), EbsOptimized: new(i.EBSOptimized), EnaSupport: new(true),
-		Hypervisor: new("xen"), NetworkInterfaces: []model.InstanceNetworkInterface{}, RootDeviceName: new(i.RootName), RootDeviceType: new("ebs"),
-		SecurityGroups: []model.GroupIdentifier{}, Tags: encodeTags(shown.tagged), VirtualizationType: new("hvm"), CpuOptions: s.encodeCPU(i),
+// anyInstance returns what the forms of all instances begin with.
+func anyInstance() *model.Instance {
+	return &model.Instance{
+		PrivateDnsName: new(""), PublicDnsName: new(""), ProductCodes: []model.ProductCode{}, EnaSupport: new(true), Hypervisor: new("xen"),
+		NetworkInterfaces: []model.InstanceNetworkInterface{}, RootDeviceType: new("ebs"), SecurityGroups: []model.GroupIdentifier{},
+		VirtualizationType: new("hvm"), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"), Operator: ownOperator(),
+
 		CapacityReservationSpecification: &model.CapacityReservationSpecificationResponse{CapacityReservationPreference: new("open")},
-		HibernationOptions:               &model.HibernationOptions{Configured: new(i.CanHibernate)}, MetadataOptions: encodeMetadataOptions(i),
-		EnclaveOptions: &model.EnclaveOptions{Enabled: new(false)}, PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"),
-		UsageOperationUpdateTime: new(compute.Time(i.Created)), MaintenanceOptions: &model.InstanceMaintenanceOptions{AutoRecovery: new("default"), RebootMigration: new("default")},
-		CurrentInstanceBootMode: new(bootMode(i)), NetworkPerformanceOptions: &model.InstanceNetworkPerformanceOptions{BandwidthWeighting: new("default")},
-		Operator: ownOperator(),
+		EnclaveOptions:                   &model.EnclaveOptions{Enabled: new(false)},
+		MaintenanceOptions:               &model.InstanceMaintenanceOptions{AutoRecovery: new("default"), RebootMigration: new("default")},
+		NetworkPerformanceOptions:        &model.InstanceNetworkPerformanceOptions{BandwidthWeighting: new("default")},
 	}
+}
+
+// makeForm makes the form of an instance. It points into records and into Server.anyInstance, so nobody may write through its pointers.
+func (s *Server) makeForm(shown *instanceView) {
+	i, f := shown.core, new(*s.anyInstance)
+	shown.made = f
+	f.AmiLaunchIndex, f.ImageId, f.InstanceId, f.InstanceType, f.KeyName = &i.LaunchIndex, &i.Image, &i.ID, &i.Type, orNil(i.KeyName)
+	f.Architecture, f.ClientToken, f.EbsOptimized, f.RootDeviceName = &i.Architecture, &i.ClientToken, &i.EBSOptimized, &i.RootName
+	f.LaunchTime, f.UsageOperationUpdateTime = new(compute.Time(i.Launched)), new(compute.Time(i.Created))
+	f.State, f.StateTransitionReason, f.StateReason = encodeState(i.State), &i.TransText, encodeReason(i)
+	f.IamInstanceProfile, f.Placement, f.CpuOptions = encodeProfile(i), s.encodePlacement(i), s.encodeCPU(i)
+	f.BlockDeviceMappings, f.Tags, f.MetadataOptions = encodeDisks(i), encodeTags(shown.tagged), encodeMetadataOptions(i)
+	f.Monitoring, f.HibernationOptions = &model.Monitoring{State: new(onOff(i.Monitoring))}, &model.HibernationOptions{Configured: &i.CanHibernate}
+	f.CurrentInstanceBootMode = new(bootMode(i))
 	if i.NoRecovery {
-		shown.made.MaintenanceOptions.AutoRecovery = new("disabled")
+		f.MaintenanceOptions = &model.InstanceMaintenanceOptions{AutoRecovery: new("disabled"), RebootMigration: f.MaintenanceOptions.RebootMigration}
 	}
 	if i.Source.UEFI {
-		shown.made.BootMode = shown.made.CurrentInstanceBootMode
+		f.BootMode = f.CurrentInstanceBootMode
 	}
 	if i.State != compute.Terminated {
 		s.addNetwork(shown)
@@ -126,13 +132,13 @@ func (s *Server) addNetwork(shown *instanceView) {
 // encodeInstanceInterface returns the form that a network interface has within its instance.
 func (s *Server) encodeInstanceInterface(e *network.Interface, state compute.State) model.InstanceNetworkInterface {
 	out := model.InstanceNetworkInterface{
-		Description: new(e.Description), Groups: []model.GroupIdentifier{}, Ipv6Addresses: []model.InstanceIpv6Address{}, MacAddress: new(e.MAC),
-		NetworkInterfaceId: new(e.ID), OwnerId: new(e.Account), SourceDestCheck: new(e.SourceDestCheck), Status: new("in-use"),
-		SubnetId: new(e.Subnet), VpcId: new(e.VPC), InterfaceType: new("interface"), Operator: ownOperator(),
+		Description: &e.Description, Groups: []model.GroupIdentifier{}, Ipv6Addresses: []model.InstanceIpv6Address{}, MacAddress: &e.MAC,
+		NetworkInterfaceId: &e.ID, OwnerId: &e.Account, SourceDestCheck: &e.SourceDestCheck, Status: new("in-use"),
+		SubnetId: &e.Subnet, VpcId: &e.VPC, InterfaceType: new("interface"), Operator: s.anyInstance.Operator,
 	}
 	for _, id := range e.Groups {
 		if g := s.cfg.Network.Group(id); g != nil {
-			out.Groups = append(out.Groups, model.GroupIdentifier{GroupId: new(g.ID), GroupName: new(g.Name)})
+			out.Groups = append(out.Groups, model.GroupIdentifier{GroupId: &g.ID, GroupName: &g.Name})
 		}
 	}
 	if at := e.Attachment; at != nil {
@@ -141,8 +147,8 @@ func (s *Server) encodeInstanceInterface(e *network.Interface, state compute.Sta
 			status = "attaching"
 		}
 		out.Attachment = &model.InstanceNetworkInterfaceAttachment{
-			AttachTime: new(at.Time), AttachmentId: new(at.ID), DeleteOnTermination: new(at.DeleteOnTermination), DeviceIndex: new(at.DeviceIndex),
-			Status: new(status), NetworkCardIndex: new(at.NetworkCard),
+			AttachTime: &at.Time, AttachmentId: &at.ID, DeleteOnTermination: &at.DeleteOnTermination, DeviceIndex: &at.DeviceIndex,
+			Status: new(status), NetworkCardIndex: &at.NetworkCard,
 		}
 	}
 	for n, a := range e.Addresses {
@@ -200,7 +206,7 @@ func (s *Server) encodeCPU(i *compute.Instance) *model.CpuOptions {
 		return &model.CpuOptions{CoreCount: new(t.Cores()), ThreadsPerCore: new(t.ThreadsPerCore)}
 	}
 	if i.VCPUs < 2 || i.Architecture != "x86_64" {
-		return &model.CpuOptions{CoreCount: new(i.VCPUs), ThreadsPerCore: new(1)}
+		return &model.CpuOptions{CoreCount: &i.VCPUs, ThreadsPerCore: new(1)}
 	}
 	return &model.CpuOptions{CoreCount: new(i.VCPUs / 2), ThreadsPerCore: new(2)}
 }
@@ -212,8 +218,8 @@ func encodeMetadataOptions(i *compute.Instance) *model.InstanceMetadataOptionsRe
 		state = "pending"
 	}
 	return &model.InstanceMetadataOptionsResponse{
-		State: new(state), HttpTokens: new(m.Tokens), HttpPutResponseHopLimit: new(m.HopLimit), HttpEndpoint: new(m.Endpoint),
-		HttpProtocolIpv6: new(m.IPv6), InstanceMetadataTags: new(m.Tags),
+		State: new(state), HttpTokens: &m.Tokens, HttpPutResponseHopLimit: &m.HopLimit, HttpEndpoint: &m.Endpoint,
+		HttpProtocolIpv6: &m.IPv6, InstanceMetadataTags: &m.Tags,
 	}
 }
 

@@ -20,6 +20,7 @@ type Server struct {
 	cache   responseCache
 
 	permissions map[string]*permission
+	anyInstance *model.Instance
 }
 
 // New returns a Server.
@@ -29,7 +30,7 @@ func New(cfg Config) (*Server, error) {
 		return nil, err
 	}
 	var err error
-	s := &Server{cfg: cfg, iam: cfg.IAM, tags: cfg.Tags, network: cfg.Network}
+	s := &Server{cfg: cfg, iam: cfg.IAM, tags: cfg.Tags, network: cfg.Network, anyInstance: anyInstance()}
 	if s.actions, err = newTable(s); err != nil {
 		return nil, err
 	}

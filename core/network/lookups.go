@@ -19,7 +19,10 @@ func (s *Service) InterfaceIDs(x InterfaceIndex, of string) []string {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := s.mu.state
-	by := map[InterfaceIndex]index{InGroup: st.members, InSubnet: st.inSubnet, InVPC: st.inVPC.interfaces, OfInstance: st.ofInstance}[x]
+	if x == OfInstance {
+		return slices.Clone(st.ofInstance[of])
+	}
+	by := map[InterfaceIndex]index{InGroup: st.members, InSubnet: st.inSubnet, InVPC: st.inVPC.interfaces}[x]
 	return slices.Collect(by.ids(of))
 }
 

@@ -32,7 +32,7 @@ type state struct {
 		subnets, groups, interfaces, tables, gateways, acls index
 	}
 	inSubnet     index                            // subnet -> interfaces
-	ofInstance   index                            // instance -> interfaces
+	ofInstance   shortIndex                       // instance -> interfaces
 	members      index                            // group -> interfaces
 	referrers    index                            // group -> other groups with rules that refer to it
 	withDHCP     index                            // DHCP options -> VPCs
@@ -48,7 +48,7 @@ type state struct {
 func newState() *state {
 	st := &state{
 		byTag: map[byte]anyTable{}, byKind: map[ids.Kind]anyTable{},
-		inSubnet: index{}, ofInstance: index{}, members: index{}, referrers: index{}, withDHCP: index{}, withTable: index{},
+		inSubnet: index{}, ofInstance: shortIndex{}, members: index{}, referrers: index{}, withDHCP: index{}, withTable: index{},
 		withACL: index{}, withVNI: index{}, routedTo: index{}, attachments: map[string]string{},
 		associations: map[string]string{}, used: map[string]map[netip.Addr]string{},
 	}

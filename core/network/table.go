@@ -167,6 +167,23 @@ func (x index) del(key, id string) {
 func (x index) ids(key string) iter.Seq[string] { return maps.Keys(x[key]) }
 func (x index) count(key string) int            { return len(x[key]) }
 
+// shortIndex is an index for many keys with few ids each, which would otherwise take a map each. The ids are sorted.
+type shortIndex map[string][]string
+
+func (x shortIndex) add(key, id string) {
+	if at, has := slices.BinarySearch(x[key], id); key != "" && !has {
+		x[key] = slices.Insert(x[key], at, id)
+	}
+}
+
+func (x shortIndex) del(key, id string) {
+	if x[key] = slices.DeleteFunc(x[key], func(s string) bool { return s == id }); len(x[key]) == 0 {
+		delete(x, key)
+	}
+}
+
+func (x shortIndex) ids(key string) iter.Seq[string] { return slices.Values(x[key]) }
+
 // sorted maps a key to ids in ascending order, for listings that return pages.
 type sorted map[string]*btreemap.BTreeMap[string, struct{}]
 

@@ -77,6 +77,7 @@ func presigned(url string) bool { return strings.Contains(url, "Signature=") }
 type cleaner struct {
 	record *audit.Record // gets the resources that the members name
 	hid    bool          // there was a secret
+	types  map[ids.Kind]string
 }
 
 // clean returns the value of a member without secrets, with names that begin in lower case, and with lists for the numbered
@@ -133,14 +134,27 @@ func (c *cleaner) addResource(name, value string) {
 	case name == "Arn" && r.Source == "kms.amazonaws.com":
 		res = audit.Resource{Type: "AWS::KMS::Key", ARN: value}
 	case isID && kind.Names().Type != "" && !r.ReadOnly:
-		res = audit.Resource{Type: "AWS::EC2::", ARN: "arn:aws:ec2:" + r.Region + ":" + r.Account + ":" + kind.Names().Type + "/" + value}
-		for word := range strings.SplitSeq(strings.Replace(kind.Names().Type, "vpc", "VPC", 1), "-") {
-			res.Type += strings.ToUpper(word[:1]) + word[1:]
-		}
+		res = audit.Resource{Type: c.typeOf(kind), ARN: "arn:aws:ec2:" + r.Region + ":" + r.Account + ":" + kind.Names().Type + "/" + value}
 	default:
 		return
 	}
 	if !slices.Contains(r.Resources, res) {
 		r.Resources = append(r.Resources, res)
 	}
+}
+
+// typeOf returns the type of the resources of a kind, such as AWS::EC2::NetworkInterface.
+func (c *cleaner) typeOf(kind ids.Kind) string {
+	name, known := c.types[kind]
+	if !known {
+		name = "AWS::EC2::"
+		for word := range strings.SplitSeq(strings.Replace(kind.Names().Type, "vpc", "VPC", 1), "-") {
+			name += strings.ToUpper(word[:1]) + word[1:]
+		}
+		if c.types == nil {
+			c.types = map[ids.Kind]string{}
+		}
+		c.types[kind] = name
+	}
+	return name
 }

@@ -15,7 +15,7 @@ const (
 	// maxShared is the number of other Gets that one call takes along.
 	maxShared = 64
 	// maxQueued is how long a Get waits for the call of another, whose server may be lost.
-	maxQueued = 50 * time.Millisecond
+	maxQueued = 250 * time.Millisecond
 )
 
 // getQueue lets concurrent Gets of a shard share calls, so that a busy member needs few calls and connections. The one that has
