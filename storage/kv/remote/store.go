@@ -7,6 +7,7 @@
 //
 //   - A commit is sent again only when it is known to have failed. If its server is lost meanwhile, the outcome is unknown.
 //   - Reads and watches go on with another server when one is lost or has no majority. A view ends with its server.
+//   - Concurrent Gets share calls. One may wait up to 250 ms for the call of another.
 //   - Watchers share the events that they fetch. While commits follow each other closely, those of other members arrive up to
 //     50 ms late.
 //
