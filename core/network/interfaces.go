@@ -107,7 +107,7 @@ func (tx *Tx) takePrivate(sub *Subnet, nic string, a netip.Addr) (netip.Addr, er
 	switch {
 	case !a.IsValid():
 		var ok bool
-		if a, ok = pick(sub.CIDR, reservedLow, reservedHigh, taken); !ok {
+		if a, ok = tx.s.private.pick(sub.CIDR, reservedLow, reservedHigh, taken); !ok {
 			return a, exceeded(NoFreeAddress, "The specified subnet does not have enough free addresses to satisfy the request.")
 		}
 	case !sub.CIDR.Contains(a):
@@ -223,7 +223,7 @@ func mappedIn(vpc string) string { return vpc + "/public" }
 func (tx *Tx) takePublic(holder string) (netip.Addr, error) {
 	st := tx.state()
 	for _, p := range tx.s.conf.PublicPool {
-		a, ok := pick(p, 1, 1, func(a netip.Addr) bool { return peek(tx, st.public, a.String()) != nil })
+		a, ok := tx.s.public.pick(p, 1, 1, func(a netip.Addr) bool { return peek(tx, st.public, a.String()) != nil })
 		if ok {
 			create(tx, st.public, a.String(), &holderRecord{ID: holder})
 			return a, nil

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
@@ -50,6 +51,25 @@ func TestAddresses(t *testing.T) {
 		t.Errorf("got %v, want the address of %v", got, last)
 	}
 	refused(t, s.DeleteSubnet(t.Context(), alice, sub.ID), DependencyViolation)
+	audit(t, s)
+}
+
+// Launches that are planned before any of them is committed must all succeed at the first try.
+func TestConcurrentLaunchesGetDifferentAddresses(t *testing.T) {
+	s := open(t)
+	var planned [10]kv.Batch
+	for i := range planned {
+		tx := s.Begin(&planned[i], alice)
+		for range 25 {
+			_, err := tx.CreateInterface(InterfaceSpec{Zone: "us-east-1a", Attach: &Attach{Instance: ids.New(ids.Instance)}})
+			must(t, err)
+		}
+		tx.Flush()
+	}
+	for i := range planned {
+		_, err := s.store.Commit(t.Context(), kv.Control, &planned[i])
+		must(t, err)
+	}
 	audit(t, s)
 }
 

@@ -95,7 +95,8 @@ type Service struct {
 	conf  Config
 	limit Limits
 
-	rows *controlstore.Follower
+	rows            *controlstore.Follower
+	private, public *picker
 
 	mu struct {
 		sync.RWMutex
@@ -114,7 +115,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Service{store: c.Store, log: c.Logger, conf: c, limit: c.Limits}
+	s := &Service{store: c.Store, log: c.Logger, conf: c, limit: c.Limits, private: newPicker(), public: newPicker()}
 	s.mu.changed = make(chan struct{})
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{Prefix: rowPrefix, What: "networks", Load: s.load, Apply: s.apply})
