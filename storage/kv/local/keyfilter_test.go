@@ -41,14 +41,26 @@ func TestKeyFilter(t *testing.T) {
 	}
 	check := func(st *Store, name string, last uint64) {
 		t.Helper()
+		v, err := st.View(t.Context(), kv.Control)
+		must(t, err)
+		defer v.Close()
 		for n := range 100 * last {
-			if _, err := st.Get(t.Context(), kv.Control, fmt.Append(nil, name, n/100+1, "/", n%100)); err != nil {
-				t.Fatalf("%s, key %d: %v", name, n, err)
+			key := fmt.Append(nil, name, n/100+1, "/", n%100)
+			_, err := st.Get(t.Context(), kv.Control, key)
+			if _, viewErr := v.Get(key); err != nil || viewErr != nil {
+				t.Fatalf("%s, key %d: %v, in a view: %v", name, n, err, viewErr)
 			}
 		}
 	}
 	st, other := open(), open()
 	const commits = 50
+	var b kv.Batch
+	b.Put([]byte("x1"), nil) // create deletes it before there is a filter
+	_, err := st.Apply(t.Context(), kv.Control, &b, 0)
+	must(t, err)
+	early, err := st.View(t.Context(), kv.Control)
+	must(t, err)
+	defer early.Close()
 	for position := range uint64(commits) {
 		create(st, "own", position+1)
 	}
@@ -58,6 +70,9 @@ func TestKeyFilter(t *testing.T) {
 	}
 	create(st, "own", commits+1)
 	check(st, "own", commits+1)
+	if _, err := early.Get([]byte("x1")); err != nil {
+		t.Errorf("a view that is older than the filter: %v", err)
+	}
 	before := rows.absent.Load()
 	for n := range 1000 {
 		if _, err := st.Get(t.Context(), kv.Control, fmt.Append(nil, "absent", n)); !errors.Is(err, kv.ErrNotFound) {

@@ -180,9 +180,8 @@ func (r *cachedReader) keepCounters(b *kv.Batch, index kv.Index, values []int64)
 	}
 }
 
-// unchangedSince returns the value of a user's key if it is cached, and was not written after the commit index.
+// unchangedSince returns the value of a Pebble key if it is cached, and was not written after the commit index.
 func (r *cachedReader) unchangedSince(index kv.Index, key []byte) (kv.Value, bool) {
-	key = fsm.AppendKey(make([]byte, 0, 128), r.shard, key)
 	set, hash := r.cache.locate(key)
 	stored, _ := r.lookup(set, key, hash)
 	if len(stored) == 0 { // a key that does not exist may have been deleted since

@@ -18,6 +18,7 @@ type view struct {
 	shard  kv.Shard
 	rows   *cachedReader
 	snap   *pebble.Snapshot
+	filter *keyFilter // may be nil
 	index  kv.Index
 	closed atomic.Bool
 }
@@ -28,7 +29,12 @@ func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	if err != nil {
 		return nil, err
 	}
+	filter := sh.rows.filter.Load()
+	ready := filter != nil && filter.ready.Load()
 	v := &view{st: st, shard: s, rows: &sh.rows, snap: st.db.NewSnapshot()}
+	if ready && filter == sh.rows.filter.Load() { // a filter that was finished later may lack keys that were deleted since
+		v.filter = filter
+	}
 	st.views.Add(1)
 	rec, err := fsm.ReadRecord(v.snap, s) // the record in the snapshot has the right index, so no lock is needed
 	if err == nil {
@@ -51,7 +57,11 @@ func (v *view) Get(key []byte) (kv.Value, error) {
 	if v.closed.Load() {
 		return kv.Value{}, kv.ErrClosed
 	}
-	if value, ok := v.rows.unchangedSince(v.index, key); ok {
+	stored := fsm.AppendKey(make([]byte, 0, 128), v.shard, key)
+	if v.filter.lacks(stored) {
+		return kv.Value{}, kv.ErrNotFound
+	}
+	if value, ok := v.rows.unchangedSince(v.index, stored); ok {
 		return value, nil
 	}
 	return get(v.snap, v.shard, key)
