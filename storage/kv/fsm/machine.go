@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -106,7 +107,7 @@ func atMost(v int64, b *kv.Batch, c *kv.Cond) bool {
 
 // delta returns the sum of what b adds to the counter of key.
 func delta(b *kv.Batch, key []byte) int64 {
-	for i := range b.Ops {
+	for i := range slices.Backward(b.Ops) { // additions are mostly at the end
 		if o := &b.Ops[i]; o.Kind == kv.OpAdd && bytes.Equal(o.Key, key) {
 			return o.Delta
 		}
