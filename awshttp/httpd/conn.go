@@ -31,7 +31,7 @@ type conn struct {
 	sinceMove            int       // bytes of the body since readLimit was last extended
 	bodyEnd              time.Time // deadline for the whole body; zero means none
 
-	sent   int64 // bytes of responses
+	sent   int64 // bytes of responses that were copied to the socket
 	fitted bool  // fitBuffer was called, or is not needed
 
 	unread atomic.Bool // the client may still be sending, so read and drop some input before closing

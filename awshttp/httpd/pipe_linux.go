@@ -93,7 +93,6 @@ func (c *conn) splice(fd, n int) (int, error) {
 			}
 			return true
 		})
-		c.sent += int64(sent - before)
 		switch {
 		case serr != nil:
 			return sent, serr
