@@ -72,13 +72,13 @@ type Batch struct {
 }
 
 // BatchOf returns a batch with these conditions and operations.
-func BatchOf(conds []Cond, ops []Op) *Batch {
-	b := &Batch{Conds: conds[:0], Ops: ops[:0]}
-	for _, c := range conds {
-		b.cond(c)
+func BatchOf(conds []Cond, ops []Op) Batch {
+	b := Batch{Conds: conds, Ops: ops}
+	for i := range conds {
+		b.size += len(conds[i].Key) + len(conds[i].Value)
 	}
-	for _, o := range ops {
-		b.op(o)
+	for i := range ops {
+		b.size += len(ops[i].Key) + len(ops[i].Value)
 	}
 	return b
 }

@@ -33,7 +33,8 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	}
 	switch s := kv.Shard(s); op {
 	case opCommit:
-		if b := replicated.DecodeBatch(d); d.Err == nil {
+		b := new(kv.Batch)
+		if replicated.DecodeBatch(d, b); d.Err == nil {
 			return orFailure(sv.commit(ctx, s, b)), nil
 		}
 	case opGet:

@@ -88,8 +88,9 @@ func (p *packer) unpacked(e *raft.Log) *raft.Log {
 	return e
 }
 
-// decodeCommand returns the command of an entry. If it does not count, that is one that changes nothing.
-func decodeCommand(e *raft.Log) (command, error) {
+// decodeCommand returns the command of an entry. If it does not count, that is one that changes nothing. Its batch is b,
+// or nil.
+func decodeCommand(e *raft.Log, b *kv.Batch) (command, error) {
 	d := peer.Decoder{Rest: e.Data}
 	format := d.Uint()
 	if format == commandPacked {
@@ -115,19 +116,22 @@ func decodeCommand(e *raft.Log) (command, error) {
 	if format == commandDigest {
 		return c, d.Err
 	}
-	c.batch = DecodeBatch(&d)
+	c.batch = b
+	DecodeBatch(&d, b)
 	return c, d.Err
 }
 
-// DecodeBatch reads what AppendBatch has appended. The batch shares the memory of the message.
-func DecodeBatch(d *peer.Decoder) *kv.Batch {
-	conds := make([]kv.Cond, d.Len())
+// DecodeBatch replaces the content of b with what AppendBatch has appended. The batch shares the memory of the message.
+func DecodeBatch(d *peer.Decoder, b *kv.Batch) {
+	n := d.Len()
+	conds := slices.Grow(b.Conds[:0], n)[:n]
 	for i := range conds {
 		conds[i] = kv.Cond{Kind: kv.CondKind(d.Uint()), Revision: kv.Index(d.Uint()), Limit: int64(d.Uint()), Key: d.Bytes(), Value: d.Bytes()}
 	}
-	ops := make([]kv.Op, d.Len())
+	n = d.Len()
+	ops := slices.Grow(b.Ops[:0], n)[:n]
 	for i := range ops {
 		ops[i] = kv.Op{Kind: kv.OpKind(d.Uint()), Delta: int64(d.Uint()), Key: d.Bytes(), Value: d.Bytes()}
 	}
-	return kv.BatchOf(conds, ops)
+	*b = kv.BatchOf(conds, ops)
 }

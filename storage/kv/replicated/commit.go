@@ -173,7 +173,10 @@ func (g *group) append(ctx context.Context, term uint64, data []byte) error {
 type machine struct{ *group }
 
 func (m machine) Apply(e *raft.Log) any {
-	c, err := decodeCommand(m.packer.unpacked(e))
+	b := m.st.batches.Get().(*kv.Batch)
+	defer m.st.batches.Put(b)
+	defer b.Reset()
+	c, err := decodeCommand(m.packer.unpacked(e), b)
 	if err != nil {
 		m.st.fail(fmt.Errorf("shard %d, entry %d: %w", m.shard, e.Index, err))
 	}

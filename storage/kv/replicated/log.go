@@ -252,7 +252,7 @@ func Replay(ctx context.Context, state, log *local.Store) error {
 				break
 			}
 			if err == nil && e.Type == raft.LogCommand {
-				c, err = decodeCommand(e)
+				c, err = decodeCommand(e, new(kv.Batch))
 			}
 			if err == nil {
 				_, err = state.Apply(ctx, s, c.batch, index)

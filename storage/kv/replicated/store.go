@@ -69,6 +69,7 @@ type Store struct {
 	recalling sync.Mutex
 	marked    bool // the log has keyOutdated; guarded by recalling
 	beats     beats
+	batches   sync.Pool // of *kv.Batch, for entries while they are applied
 
 	life  context.Context // ends when the store fails or is closed
 	end   context.CancelCauseFunc
@@ -88,6 +89,7 @@ func Open(cfg Config) (*Store, error) {
 	st := &Store{cfg: cfg, id: cfg.Node.ID(), opened: make(chan struct{})}
 	st.beats.next, st.beats.last = make(map[string]*beat), make(map[string]*beat)
 	st.members.Store(new([]Member))
+	st.batches.New = func() any { return new(kv.Batch) }
 	st.life, st.end = context.WithCancelCause(context.Background())
 	for s := range kv.Shard(cfg.State.Shards()) {
 		g, err := openGroup(st, s)
