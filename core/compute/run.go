@@ -144,7 +144,7 @@ func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Princ
 	made := []string{res.ID}
 	model.Reservation, model.Created, model.Launched = res.ID, millis(c.now), millis(c.now)
 	model.Changed = model.Created
-	b.Grow(8 * in.Max) // an instance has six rows, and its host two counters
+	b.Grow(8*in.Max + 16) // an instance has six rows, and its host two counters; account and network have some too
 	for n := range in.Max {
 		i := *model
 		i.Profile = in.Profile.associate()
