@@ -72,6 +72,7 @@ type Driver interface {
 	// was interrupted, the caller must destroy the machine.
 	Restore(ctx context.Context, s *Spec, r io.Reader) error
 	// Migrate is like Save, but the guest runs until nearly all is written, and is slowed down if it changes its memory faster.
+	// Where the emulator would lose some of those changes, the guest is paused first.
 	// After an error the machine may run or be paused. Until it is resumed, it must not be asked to change its
 	// disks; nor must a machine that is restored with LateDisks.
 	Migrate(ctx context.Context, name string, w io.Writer) error

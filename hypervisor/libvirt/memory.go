@@ -63,6 +63,11 @@ func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 	if _, err := io.WriteString(w, text+"\x00"); err != nil {
 		return err
 	}
+	if !d.host.tracksWrites() {
+		if err := d.Pause(ctx, name); err != nil {
+			return err
+		}
+	}
 	copied := d.migrateTo(ctx, name, w)
 	status, err := d.awaitMigration(context.WithoutCancel(ctx), name) // or it might pause the machine later
 	if err = cmp.Or(copied, err); err == nil && status != "completed" {

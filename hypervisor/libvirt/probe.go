@@ -23,6 +23,7 @@ type host struct {
 	virtType string // type of the domains
 	accel    hypervisor.Accel
 	version  string
+	qemu     uint64 // its version as libvirt numbers it; 0 if unknown
 	user     string // user of the emulator; "" if it is the daemon's
 	vcpus    int
 	memory   int64
@@ -48,7 +49,7 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 		}
 		h.version = "libvirt " + version(own)
 		if emulator, err := l.ConnectGetVersion(); err == nil && !d.test {
-			h.version = "qemu " + version(emulator) + ", " + h.version
+			h.version, h.qemu = "qemu "+version(emulator)+", "+h.version, emulator
 		}
 		return nil
 	})
@@ -107,6 +108,11 @@ func (h *host) chooseAccel(asked hypervisor.Accel, kvm, tcg bool) error {
 	}
 	return nil
 }
+
+// tracksWrites reports whether a migration notices every write of a running guest. Without KVM, QEMU before 9.0 misses those to
+// pages that the guest has used a moment ago, and the guest goes on with damaged memory (qemu-devel, March 2024: "physmem: Fix
+// migration dirty bitmap coherency with TCG memory access").
+func (h *host) tracksWrites() bool { return h.accel == hypervisor.AccelKVM || h.qemu >= 9_000_000 }
 
 // kvmWorks reports whether the processor supports virtualisation. It is not enough that /dev/kvm can be opened and libvirt
 // offers KVM: in some nested environments both is the case, and guests still hang before their first instruction.
