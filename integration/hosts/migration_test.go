@@ -32,13 +32,26 @@ func (g *guest) count(t testing.TB, volumes ...*volume) *counter {
 	must(t, err)
 	out, err := session.StdoutPipe()
 	must(t, err)
+	var said strings.Builder
+	session.Stderr = &said
 	script := `set -e; n=0; until [ -e /tmp/end ]; do n=$((n+1));`
 	for _, v := range volumes {
 		script += ` echo $n | dd bs=32k seek=$((128+n)) conv=sync oflag=direct status=none of=` + v.device() + ";"
 	}
 	must(t, session.Start(script+` printf '%16383d\n' $n; usleep 50000; done`))
-	return newCounter(t, out, client)
+	return newCounter(t, io.MultiReader(out, sessionEnd(func() error {
+		if err := session.Wait(); err != nil {
+			client.Close()
+			return fmt.Errorf("ssh: %w: %s; connection: %w", err, &said, client.Wait())
+		}
+		return io.EOF
+	})), client)
 }
+
+// sessionEnd is an empty reader whose error says how a session has ended.
+type sessionEnd func() error
+
+func (f sessionEnd) Read([]byte) (int, error) { return 0, f() }
 
 // download fetches such lines from the guest by HTTP, on one connection, until the session of count is ended.
 func (g *guest) download(t testing.TB) *counter {
