@@ -274,7 +274,8 @@ func (l *layer) change(ctx context.Context, f func(*replica.Set) error) error {
 		l.set.CompareAndSwap(nil, set)
 	}
 	err := f(l.set.Load())
-	if err != nil && ctx.Err() == nil {
+	left := errors.Is(err, errElsewhere) || errors.Is(err, replica.ErrClosed) // the emulator of a guest that has moved flushes when it ends
+	if err != nil && ctx.Err() == nil && !left {
 		l.agent.log.Warn("a mirrored volume cannot be written", "volume", l.volume.ID, "err", err)
 	}
 	return err
