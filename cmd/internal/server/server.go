@@ -183,7 +183,7 @@ func (s *Server) openSealer(context.Context) error {
 
 func (s *Server) openStore(ctx context.Context) (err error) {
 	c := local.Default(s.dir.Store())
-	c.WatchBytes = 16 << 20 // a launch of 5,000 instances, so that a host that falls behind need not list all rows again
+	c.WatchBytes = 16 << 20       // a launch of 5,000 instances, so that a host that falls behind need not list all rows again
 	c.MustExist = s.dir.Started() // from then on, an empty folder means that the store was lost
 	c.CacheBytes = s.cfg.CacheSize
 	c.OpenFiles = s.limits.storeFiles
