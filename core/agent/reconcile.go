@@ -295,10 +295,8 @@ func (a *Agent) clear(ctx context.Context, id string, m *hypervisor.Machine) err
 	if err := a.unplug(ctx, id); err != nil {
 		return err
 	}
-	if m != nil {
-		if err := a.hv.Undefine(ctx, id); err != nil {
-			return err
-		}
+	if err := a.hv.Undefine(ctx, id); err != nil { // also without a machine: a power cut may have left a part of one
+		return err
 	}
 	return a.removeFiles(id)
 }

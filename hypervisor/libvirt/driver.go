@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -279,10 +281,15 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 		}
 		return nil
 	})
-	if errors.Is(err, hypervisor.ErrNotFound) {
-		return nil
+	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
+		return err
 	}
-	return err
+	if !d.test {
+		// libvirt writes a definition under this name and renames it without a sync, so a power cut can leave it. No call removes
+		// it, and it does no harm if this fails.
+		_ = os.Remove(filepath.Join("/etc/libvirt/qemu", filepath.Base(name)+".xml.new"))
+	}
+	return nil
 }
 
 // Get returns a machine, or ErrNotFound.

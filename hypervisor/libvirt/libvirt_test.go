@@ -117,6 +117,22 @@ func TestDriverQEMU(t *testing.T) {
 	s.Run(t)
 }
 
+func TestUndefineAfterPowerCut(t *testing.T) {
+	name := fmt.Sprintf("cut-%08x", rand.Uint32())
+	left := "/etc/libvirt/qemu/" + name + ".xml.new"
+	if err := os.WriteFile(left, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	d := open(t, libvirt.QEMU, "test-"+name)
+	defer d.Close()
+	if err := d.Undefine(t.Context(), name); err != nil {
+		t.Error(err)
+	}
+	if os.Remove(left) == nil {
+		t.Errorf("%s is left", left)
+	}
+}
+
 func TestDriverTest(t *testing.T) {
 	t.Parallel()
 	s := hypertest.Suite{
