@@ -13,7 +13,7 @@ import (
 // costs less on both sides (docs/performance.md).
 //
 // With TLS the buffer is not limited: TLS writes records of 16 KiB, and waiting for space every few records costs more
-// than the caches save. Nor do pages count that are spliced: the server does not read them again.
+// than the caches save. Spliced bodies do not limit it either, because they are not copied.
 //
 // nearBuffer bytes per nearTrip are 15 Gbit/s, so the limit slows down no connection. For longer round trips, the kernel
 // decides.

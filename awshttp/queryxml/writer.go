@@ -130,7 +130,7 @@ func (w *Writer) Float(name string, v *float64) {
 func (w *Writer) Time(name string, v *time.Time) {
 	if v != nil {
 		w.Open(name)
-		w.b = v.UTC().AppendFormat(w.b, time.RFC3339) // package time is several times as fast with this layout as with TimeFormat
+		w.b = v.UTC().AppendFormat(w.b, time.RFC3339) // package time has a fast path for this layout, but not for TimeFormat
 		ms := v.Nanosecond() / 1e6
 		w.b = append(w.b[:len(w.b)-len("Z")], '.', '0'+byte(ms/100), '0'+byte(ms/10%10), '0'+byte(ms%10), 'Z')
 		w.Close(name)
