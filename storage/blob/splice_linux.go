@@ -2,7 +2,6 @@ package blob
 
 import (
 	"context"
-	"errors"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -11,15 +10,19 @@ import (
 
 // This file sends blobs to sockets without copying them, but still verifies them.
 //
-// First, a run of blocks is spliced from the segment file into a pipe. The pipe then refers to the pages in the page cache.
-// As long as it does, they cannot be evicted and read again from disk, and nothing writes to the pages of committed blobs.
-// Then the same range is read and verified, which uses the same pages. Only after that the pipe is sent to the socket. So
+// The blob is mapped into memory. First, a run of blocks is put into a pipe by vmsplice(2). The pipe then refers to the pages
+// in the page cache. As long as it does, they cannot be evicted and read again from disk, and nothing writes to the pages of
+// committed blobs. Then the same pages are verified through the mapping. Only after that the pipe is sent to the socket. So
 // the data that is sent is the data that was verified, whatever happens on the disk. But if another program overwrites a
 // segment, it also changes the pages that a socket has not sent yet.
 
-// pipeSize is enough for a run of blocks. A block may need one page more than its size, because it does not begin at the
-// start of a page.
-const pipeSize = 1 << 20
+const (
+	pipeSize = 1 << 20 // the most that Linux allows unprivileged users by default
+
+	// pipeRun is the number of blocks that fit into a pipe. A block needs one page more than its size, because it does not
+	// begin at the start of a page.
+	pipeRun = pipeSize / (blockSize + pageSize)
+)
 
 // maxPipes is the maximum number of pipes of a device. A reader keeps its pipe until the client has received the data.
 // Further readers copy the data.
@@ -105,7 +108,7 @@ func (s *pipes) close() {
 }
 
 // splice sends a range through a pipe, and returns how many bytes were written. If the error is errNoSplice, the caller must
-// copy the rest.
+// copy the rest. That is also the error for all damage, which the copy then finds and describes.
 func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent int64, err error) {
 	if r.closed.Load() {
 		return 0, ErrClosed
@@ -120,72 +123,46 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 	}
 	empty := true
 	defer func() { r.d.pipes.put(pipe, empty) }()
-	for n > 0 {
+	m, err := mapRange(int(fd), r.place.body(), blocksLen(r.place.size))
+	if err != nil {
+		return 0, errNoSplice
+	}
+	defer m.close()
+	for sent < n {
 		if err := ctx.Err(); err != nil {
 			return sent, err
 		}
-		block := off / blockSize
-		length := min((block+maxRun)*blockSize-off, n)
+		block, skip := (off+sent)/blockSize, (off+sent)%blockSize
+		length := min(pipeRun*blockSize-skip, n-sent)
+		count := blocksOf(skip + length)
+		start, end := block*stride, min((block+count)*stride, int64(len(m.data)))
 		empty = false
-		if err := r.fill(pipe, int(fd), off, length); err != nil {
+		run := m.data[start:end]
+		ok := pipe.fill(run, skip, length) && m.guard(func() bool { return intact(run, r.seed, block) == count })
+		m.release(end)
+		if !ok {
+			return sent, errNoSplice
+		}
+		k, err := w.WritePipe(pipe.r, int(length))
+		sent += int64(k)
+		if err != nil {
 			return sent, err
 		}
-		good, damage := r.inspect(off, length)
-		if good > 0 {
-			k, err := w.WritePipe(pipe.r, int(good))
-			sent += int64(k)
-			if err != nil {
-				return sent, err
-			}
-		}
-		if damage != nil {
-			return sent, damage
-		}
 		empty = true
-		off += length
-		n -= length
 	}
 	return sent, nil
 }
 
-// fill splices the data of a range into the pipe, block by block.
-func (r *Reader) fill(p *pipe, fd int, off, n int64) error {
-	for n > 0 {
-		block, in := off/blockSize, off%blockSize
-		at := r.place.body() + block*stride + in
-		k, err := unix.Splice(fd, &at, p.w, nil, int(min(blockSize-in, n)), unix.SPLICE_F_NONBLOCK)
-		if errors.Is(err, unix.EINTR) {
-			continue
-		}
-		if err != nil || k <= 0 {
-			return errNoSplice // the copy will return the right error for the file
-		}
-		off += k
-		n -= k
+// fill puts n bytes of the data in a run of blocks into the empty pipe, beginning at skip. It reports whether all are there.
+func (p *pipe) fill(run []byte, skip, n int64) bool {
+	pieces := make([]unix.Iovec, 0, pipeRun)
+	for at, left := int64(0), n; left > 0; at, skip = at+stride, 0 {
+		k := min(blockSize-skip, left)
+		piece := unix.Iovec{Base: &run[at+skip]}
+		piece.SetLen(int(k))
+		pieces = append(pieces, piece)
+		left -= k
 	}
-	return nil
-}
-
-// inspectedBlocks is the number of blocks that inspect reads at once. The copy is not sent, so it should take little of the
-// processor's cache.
-const inspectedBlocks = 2
-
-// inspect reads and verifies a run of blocks at most. It returns how many bytes of the range come before the first damage,
-// and the damage.
-func (r *Reader) inspect(off, n int64) (int64, error) {
-	buf := r.d.bufs.getRun(wholeRun)
-	defer r.d.bufs.put(buf)
-	first, last := off/blockSize, (off+n-1)/blockSize
-	for block := first; block <= last; {
-		count := min(inspectedBlocks, int64(len(buf.p)/stride), last-block+1)
-		length := min(count*stride, blocksLen(r.place.size)-block*stride)
-		got, rerr := r.h.file.ReadAt(buf.p[:length], r.place.body()+block*stride)
-		for i := range count {
-			if _, err := r.verifyBlock(buf.p[:got], i, block+i, rerr); err != nil {
-				return max((block+i)*blockSize-off, 0), err
-			}
-		}
-		block += count
-	}
-	return n, nil
+	k, err := unix.Vmsplice(p.w, pieces, unix.SPLICE_F_NONBLOCK)
+	return err == nil && int64(k) == n
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"testing"
 
@@ -17,7 +18,8 @@ import (
 type pipeSink struct {
 	bytes.Buffer
 	limit int
-	pipes int // number of received pipes
+	piped int    // bytes that came through pipes
+	after func() // if not nil, called after each pipe
 }
 
 var errSink = errors.New("the client has gone")
@@ -25,7 +27,6 @@ var errSink = errors.New("the client has gone")
 func (*pipeSink) TakesPipes() bool { return true }
 
 func (s *pipeSink) WritePipe(fd, n int) (int, error) {
-	s.pipes++
 	p := make([]byte, n)
 	if s.limit > 0 && s.Len()+n > s.limit {
 		p = p[:s.limit-s.Len()]
@@ -38,6 +39,9 @@ func (s *pipeSink) WritePipe(fd, n int) (int, error) {
 		got += k
 	}
 	s.Write(p)
+	if s.piped += len(p); s.after != nil {
+		s.after()
+	}
 	if len(p) < n {
 		return len(p), errSink
 	}
@@ -72,8 +76,8 @@ func TestSplice(t *testing.T) {
 		if err != nil || n != end-off || !bytes.Equal(s.Bytes(), want[off:end]) {
 			t.Fatalf("range %d to %d: %d bytes, %v, as written: %v", off, end, n, err, bytes.Equal(s.Bytes(), want[off:end]))
 		}
-		if end-off >= 1<<20 && s.pipes == 0 {
-			t.Fatalf("range %d to %d was copied", off, end)
+		if end-off >= 1<<20 && int64(s.piped) != n {
+			t.Fatalf("range %d to %d: only %d bytes were spliced", off, end, s.piped)
 		}
 	}
 
@@ -94,7 +98,7 @@ func TestSplice(t *testing.T) {
 	const hurt = 21 // number of the damaged block
 	at := i.Offset + 60 + int64(len(i.Owner)) + hurt*(65536+4) + 99
 	flip(t, vfs.Default, filepath.Join(o.Dir, "segments", filepath.Base(segmentFile(i.Segment))), at, 3)
-	for _, off := range []int64{0, 70_000, hurt * 65536, hurt*65536 + 500} {
+	for _, off := range []int64{0, 70_000, 140_000, hurt * 65536, hurt*65536 + 500} {
 		var s pipeSink
 		var ce *blob.CorruptError
 		n, err := rd.WriteRange(t.Context(), &s, off, size-off)
@@ -102,5 +106,43 @@ func TestSplice(t *testing.T) {
 		if !errors.As(err, &ce) || ce.Offset != hurt*65536 || off+n != good || !bytes.Equal(s.Bytes(), want[off:good]) {
 			t.Errorf("from %d over damage at %d: %d bytes, %v", off, hurt*65536, n, err)
 		}
+	}
+}
+
+// TestSpliceOfAFileThatIsCutShort cuts the segment while it is mapped. The reader gets the blocks before the cut, and an error.
+func TestSpliceOfAFileThatIsCutShort(t *testing.T) {
+	const size, good = 3 << 20, 30 // good is a number of blocks
+	for name, c := range map[string]struct{ keep, asked int64 }{
+		"at a block":                  {0, size},
+		"in a block":                  {20_000, size},
+		"in a block, after the range": {20_000, good*65536 + 100},
+		"in a checksum":               {65538, size},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := options(vfs.Default)
+			o.Dir, o.SegmentSize = filepath.Join(t.TempDir(), "dev"), 16<<20
+			r, b := open(t, o), ref(1, size)
+			r.put(b)
+			i, err := r.Stat(t.Context(), b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			rd, err := r.Open(t.Context(), b)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer rd.Close()
+			s := pipeSink{after: func() {
+				file := filepath.Join(o.Dir, "segments", filepath.Base(segmentFile(i.Segment)))
+				if err := os.Truncate(file, i.Offset+60+int64(len(i.Owner))+good*(65536+4)+c.keep); err != nil {
+					t.Error(err)
+				}
+			}}
+			var ce *blob.CorruptError
+			n, err := rd.WriteRange(t.Context(), &s, 0, c.asked)
+			if !errors.As(err, &ce) || ce.Offset != good*65536 || !bytes.Equal(s.Bytes(), body(b.ID, size)[:good*65536]) {
+				t.Errorf("%d bytes, %v", n, err)
+			}
+		})
 	}
 }

@@ -1,0 +1,50 @@
+package blob
+
+import (
+	"runtime/debug"
+
+	"golang.org/x/sys/unix"
+)
+
+// hugePage is the most that the kernel maps at once, on processors with pages of 4 KiB.
+const hugePage = 2 << 20
+
+// mapping is a range of a file in memory, for one pass from front to back.
+type mapping struct {
+	data     []byte // the range
+	pages    []byte // the range, from the multiple of hugePage before it
+	released int    // bytes at the start of pages
+}
+
+// mapRange maps n bytes of a file at off. The caller must call close.
+func mapRange(fd int, off, n int64) (*mapping, error) {
+	before := off % hugePage
+	pages, err := unix.Mmap(fd, off-before, int(before+n), unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return nil, err
+	}
+	return &mapping{data: pages[before:], pages: pages}, nil
+}
+
+func (m *mapping) close() { _ = unix.Munmap(m.pages) }
+
+// release removes most of the data before end from the resident memory of the process. It stays in the page cache.
+func (m *mapping) release(end int64) {
+	if to := (len(m.pages) - len(m.data) + int(end)) &^ (hugePage - 1); to > m.released {
+		_ = unix.Madvise(m.pages[m.released:to], unix.MADV_DONTNEED)
+		m.released = to
+	}
+}
+
+// guard returns the result of read, which reads the mapping. It returns false if a page is beyond the end of the file or
+// cannot be read from disk.
+func (m *mapping) guard(read func() bool) (ok bool) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		r := recover()
+		if _, fault := r.(interface{ Addr() uintptr }); r != nil && !fault {
+			panic(r)
+		}
+	}()
+	return read()
+}
