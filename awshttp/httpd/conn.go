@@ -31,7 +31,7 @@ type conn struct {
 	sinceMove            int       // bytes of the body since readLimit was last extended
 	bodyEnd              time.Time // deadline for the whole body; zero means none
 
-	sent   int64 // bytes of responses that were copied to the socket
+	sent   int64 // bytes of the response that were copied to the socket
 	fitted bool  // fitBuffer was called, or is not needed
 
 	unread atomic.Bool // the client may still be sending, so read and drop some input before closing
@@ -45,7 +45,7 @@ func (c *conn) SetReadDeadline(t time.Time) error {
 		c.startBody()
 		return nil
 	}
-	c.inBody = false
+	c.inBody, c.sent = false, 0
 	c.bodyEnd = time.Time{}
 	c.unread.Store(false)
 	c.release()

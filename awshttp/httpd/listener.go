@@ -53,6 +53,7 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		c := &conn{Conn: nc, socket: socket.New(nc), l: l, client: l.clients.client(nc), fitted: !l.plain}
 		if l.clients.conns.take(c.client, 1) {
+			preferReno(nc)
 			l.remember(c)
 			return c, nil
 		}

@@ -20,7 +20,7 @@ import (
 const (
 	nearTrip   = 200 * time.Microsecond
 	nearBuffer = 384 << 10
-	fitAfter   = 1 << 20 // bytes of responses before the buffer is limited; most connections never reach that
+	fitAfter   = 1 << 20 // bytes of one response that are copied before the buffer is limited
 )
 
 // fitBuffer limits the send buffer if the client is nearby. It is called once per connection.

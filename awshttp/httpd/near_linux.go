@@ -20,3 +20,15 @@ func shortestTrip(c *net.TCPConn) time.Duration {
 	}
 	return time.Duration(info.Min_rtt) * time.Microsecond
 }
+
+// preferReno selects the congestion control Reno for a connection over loopback. There is no congestion there, but BBR
+// would start a timer for each packet. If it fails, the connection keeps the system's choice.
+func preferReno(c net.Conn) {
+	tcp, ok := c.(*net.TCPConn)
+	if peer, known := c.RemoteAddr().(*net.TCPAddr); !ok || !known || !peer.IP.IsLoopback() {
+		return
+	}
+	if raw, err := tcp.SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION, "reno") })
+	}
+}

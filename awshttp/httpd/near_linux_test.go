@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -43,6 +44,13 @@ func TestSendBufferOfANearClient(t *testing.T) {
 		}
 		return n
 	}
+	var control string
+	if raw, err := nc.(*conn).Conn.(*net.TCPConn).SyscallConn(); err == nil {
+		_ = raw.Control(func(fd uintptr) { control, _ = unix.GetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION) })
+	}
+	if control != "reno" {
+		t.Errorf("congestion control %q, want reno", control)
+	}
 	const piece = 128 << 10
 	send := func(n int) {
 		t.Helper()
@@ -60,7 +68,12 @@ func TestSendBufferOfANearClient(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	send(fitAfter / 2)
+	for range 8 {
+		send(fitAfter / 2)
+		if err := nc.SetReadDeadline(time.Time{}); err != nil { // as fasthttp does before the next request
+			t.Fatal(err)
+		}
+	}
 	most, err := os.ReadFile("/proc/sys/net/core/wmem_max")
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +84,7 @@ func TestSendBufferOfANearClient(t *testing.T) {
 	}
 	fitted = 2 * min(fitted, nearBuffer) // Linux doubles what it is told, for its own overhead
 	if nc.(*conn).fitted {
-		t.Errorf("send buffer of %d bytes after no more than %d were sent", buffer(), fitAfter/2)
+		t.Errorf("send buffer of %d bytes after answers of %d", buffer(), fitAfter/2)
 	}
 	send(2 * fitAfter)
 	if n := buffer(); n != fitted {

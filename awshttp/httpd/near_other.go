@@ -10,3 +10,5 @@ import (
 // shortestTrip returns 0, because the round trip time is unknown on this system. The system then decides on the size of
 // send buffers.
 func shortestTrip(*net.TCPConn) time.Duration { return 0 }
+
+func preferReno(net.Conn) {}
