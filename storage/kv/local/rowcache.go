@@ -21,28 +21,38 @@ const (
 	cachePerSet  = 16 << 10 // bytes of Config.CacheBytes for each set; full sets take an eighth of that
 )
 
-// rowCache holds small rows that were read lately, and keys that were not found. A read from Pebble searches every memtable
-// and level, even if all blocks are cached.
+// rowCache holds small rows that were read lately, large ones that are read often, and keys that were not found. A read
+// from Pebble searches every memtable and level, even if all blocks are cached.
 type rowCache struct {
-	seed maphash.Seed
-	sets []rowSet
+	seed  maphash.Seed
+	sets  []rowSet
+	large largeRows
 }
 
-// rowSet holds the rows whose keys have the same hash modulo the number of sets. The last one was used longest ago.
+// rowSet holds the rows whose keys have the same hash modulo the number of sets.
 type rowSet struct {
 	sync.Mutex
-	rows [rowsPerSet]cachedRow
+	small, large rowList
+	missed       atomic.Uint32 // hash of the last large row that was read from Pebble
 }
+
+// rowList has rows in the order of their use. The last one was used longest ago.
+type rowList [rowsPerSet]cachedRow
 
 type cachedRow struct {
 	data   []byte // the key, then the stored value if the key exists; never modified
 	hash   uint32
-	keyLen uint32
+	keyLen uint16
+	used   bool   // read since the last sweep
 	readAt uint64 // cachedReader.writes when the row was read
 }
 
-func newRowCache(cacheBytes int64) *rowCache {
-	return &rowCache{seed: maphash.MakeSeed(), sets: make([]rowSet, cacheBytes/cachePerSet)}
+// newRowCache returns a row cache. reserve is the method of Pebble's block cache.
+func newRowCache(cfg *Config, reserve func(n int) func()) *rowCache {
+	return &rowCache{
+		seed: maphash.MakeSeed(), sets: make([]rowSet, cfg.CacheBytes/cachePerSet),
+		large: largeRows{limit: largeRowBytes(cfg), reserve: reserve},
+	}
 }
 
 // locate returns the set of a key, and the hash that its row has there.
@@ -51,10 +61,10 @@ func (c *rowCache) locate(key []byte) (*rowSet, uint32) {
 	return &c.sets[h>>32*uint64(len(c.sets))>>32], uint32(h)
 }
 
-// index returns the position of a key in the set, or -1.
-func (s *rowSet) index(key []byte, hash uint32) int {
-	for i := range s.rows {
-		if r := &s.rows[i]; r.hash == hash && bytes.Equal(r.data[:r.keyLen], key) {
+// index returns the position of a key, or -1.
+func (l *rowList) index(key []byte, hash uint32) int {
+	for i := range l {
+		if r := &l[i]; r.hash == hash && bytes.Equal(r.data[:r.keyLen], key) {
 			return i
 		}
 	}
@@ -62,9 +72,29 @@ func (s *rowSet) index(key []byte, hash uint32) int {
 }
 
 // promote drops the row at position i and makes r the first.
-func (s *rowSet) promote(i int, r cachedRow) {
-	copy(s.rows[1:], s.rows[:i])
-	s.rows[0] = r
+func (l *rowList) promote(i int, r cachedRow) {
+	copy(l[1:], l[:i])
+	l[0] = r
+}
+
+// add makes r the first row. It returns the one that it drops: that with the same key, or else the last.
+func (l *rowList) add(key []byte, r cachedRow) cachedRow {
+	i := l.index(key, r.hash)
+	if i < 0 {
+		i = rowsPerSet - 1
+	}
+	dropped := l[i]
+	l.promote(i, r)
+	return dropped
+}
+
+// remove drops the row at position i and returns it. It does nothing if i is -1.
+func (l *rowList) remove(i int) (dropped cachedRow) {
+	if i >= 0 {
+		dropped = l[i]
+		_ = slices.Delete(l[:], i, i+1) // leaves the last position empty
+	}
+	return dropped
 }
 
 // cachedReader reads the user's keys of one shard through the row cache. It always returns what Pebble would: a write
@@ -82,6 +112,7 @@ type cachedReader struct {
 	absent atomic.Int64              // reads from Pebble that have found nothing
 }
 
+// nopCloser comes with the values from the cache.
 type nopCloser struct{}
 
 func (nopCloser) Close() error { return nil }
@@ -102,8 +133,14 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 	if err == pebble.ErrNotFound {
 		r.absent.Add(1)
 	}
-	if known := err == nil && len(stored) > 0 || err == pebble.ErrNotFound; known && len(key)+len(stored) <= maxCachedRow {
-		r.add(set, key, cachedRow{data: slices.Concat(key, stored), hash: hash, keyLen: uint32(len(key)), readAt: before})
+	row := cachedRow{hash: hash, keyLen: uint16(len(key)), readAt: before}
+	switch size := len(key) + len(stored); {
+	case err != pebble.ErrNotFound && (err != nil || len(stored) == 0):
+	case size <= maxCachedRow:
+		row.data = slices.Concat(key, stored)
+		r.add(set, key, row)
+	case size <= maxLargeRow && r.shard != kv.Control: // large rows of that shard are mostly read to be changed
+		r.addLarge(set, key, stored, row)
 	}
 	return stored, closer, err
 }
@@ -111,26 +148,28 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 func (r *cachedReader) lookup(set *rowSet, key []byte, hash uint32) (stored []byte, ok bool) {
 	set.Lock()
 	defer set.Unlock()
-	i := set.index(key, hash)
-	if i < 0 || set.rows[i].readAt < r.cleared.Load() {
-		return nil, false
+	for _, l := range [...]*rowList{&set.small, &set.large} {
+		if i := l.index(key, hash); i >= 0 && l[i].readAt >= r.cleared.Load() {
+			l[i].used = true
+			l.promote(i, l[i])
+			return l[0].data[len(key):], true
+		}
 	}
-	set.promote(i, set.rows[i])
-	return set.rows[0].data[len(key):], true
+	return nil, false
 }
 
-// add adds a row, unless a write has overlapped its read.
+// current reports whether no write has overlapped the read of a row. The caller must hold the lock of its set.
+func (r *cachedReader) current(row cachedRow) bool {
+	return row.readAt%2 == 0 && row.readAt == r.writes.Load()
+}
+
+// add adds a small row, unless a write has overlapped its read.
 func (r *cachedReader) add(set *rowSet, key []byte, row cachedRow) {
 	set.Lock()
 	defer set.Unlock()
-	if row.readAt%2 == 1 || row.readAt != r.writes.Load() {
-		return
+	if r.current(row) {
+		set.small.add(key, row)
 	}
-	i := set.index(key, row.hash)
-	if i < 0 {
-		i = rowsPerSet - 1
-	}
-	set.promote(i, row)
 }
 
 // write calls apply, which applies the operations of b to Pebble. If b is nil, apply may change any key of the shard. The
@@ -154,8 +193,9 @@ func (r *cachedReader) write(b *kv.Batch, apply func() error) error {
 		r.key = fsm.AppendKey(r.key[:0], r.shard, b.Ops[i].Key)
 		set, hash := r.cache.locate(r.key)
 		set.Lock()
-		if at := set.index(r.key, hash); at >= 0 {
-			_ = slices.Delete(set.rows[:], at, at+1) // leaves the last position empty
+		set.small.remove(set.small.index(r.key, hash))
+		if at := set.large.index(r.key, hash); at >= 0 {
+			r.cache.large.bytes.Add(-int64(cap(set.large.remove(at).data)))
 		}
 		set.Unlock()
 	}
@@ -174,7 +214,7 @@ func (r *cachedReader) keepCounters(b *kv.Batch, index kv.Index, values []int64)
 			key := fsm.AppendKey(make([]byte, 0, size), r.shard, o.Key)
 			data := append(binary.BigEndian.AppendUint64(key, uint64(index)), kv.EncodeCounter(values[0])...)
 			set, hash := r.cache.locate(key)
-			r.add(set, key, cachedRow{data: data, hash: hash, keyLen: uint32(len(key)), readAt: r.writes.Load()})
+			r.add(set, key, cachedRow{data: data, hash: hash, keyLen: uint16(len(key)), readAt: r.writes.Load()})
 		}
 		values = values[1:]
 	}

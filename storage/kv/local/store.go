@@ -64,6 +64,7 @@ type Store struct {
 	guard  *guard
 	mark   *syncmark.FS // used by the guard
 	shards []*shard
+	rows   *rowCache
 
 	compactions *compaction.Scheduler
 
@@ -103,6 +104,7 @@ func Open(cfg Config) (*Store, error) {
 	st.tasks.Add(2)
 	go st.watchSpace()
 	go st.watchPressure()
+	st.tasks.Go(st.sweepRows)
 	return st, nil
 }
 
@@ -152,9 +154,9 @@ func (st *Store) open() error {
 		return err
 	}
 	st.shards = make([]*shard, format.Shards)
-	rows := newRowCache(cfg.CacheBytes)
+	st.rows = newRowCache(cfg, opts.Cache.Reserve)
 	for i := range st.shards {
-		if st.shards[i], err = newShard(st, kv.Shard(i), rows); err != nil {
+		if st.shards[i], err = newShard(st, kv.Shard(i), st.rows); err != nil {
 			return err
 		}
 	}
