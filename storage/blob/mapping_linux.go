@@ -9,11 +9,10 @@ import (
 // hugePage is the most that the kernel maps at once, on processors with pages of 4 KiB.
 const hugePage = 2 << 20
 
-// mapping is a range of a file in memory, for one pass from front to back.
+// mapping is a range of a file in memory.
 type mapping struct {
-	data     []byte // the range
-	pages    []byte // the range, from the multiple of hugePage before it
-	released int    // bytes at the start of pages
+	data  []byte // the range
+	pages []byte // the range, from the multiple of hugePage before it
 }
 
 // mapRange maps n bytes of a file at off. The caller must call close.
@@ -28,12 +27,12 @@ func mapRange(fd int, off, n int64) (*mapping, error) {
 
 func (m *mapping) close() { _ = unix.Munmap(m.pages) }
 
-// release removes most of the data before end from the resident memory of the process. It stays in the page cache.
-func (m *mapping) release(end int64) {
-	if to := (len(m.pages) - len(m.data) + int(end)) &^ (hugePage - 1); to > m.released {
-		_ = unix.Madvise(m.pages[m.released:to], unix.MADV_DONTNEED)
-		m.released = to
-	}
+// release removes data[start:end], and what the kernel has mapped with it, from the resident memory of the process. It stays
+// in the page cache.
+func (m *mapping) release(start, end int64) {
+	before := int64(len(m.pages) - len(m.data))
+	from, to := (before+start)&^(hugePage-1), (before+end+hugePage-1)&^(hugePage-1)
+	_ = unix.Madvise(m.pages[from:min(to, int64(len(m.pages)))], unix.MADV_DONTNEED)
 }
 
 // guard returns the result of read, which reads the mapping. It returns false if a page is beyond the end of the file or

@@ -139,7 +139,7 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 		empty = false
 		run := m.data[start:end]
 		ok := pipe.fill(run, skip, length) && m.guard(func() bool { return intact(run, r.seed, block) == count })
-		m.release(end)
+		m.release(start, end) // the client may be slow
 		if !ok {
 			return sent, errNoSplice
 		}
