@@ -29,6 +29,7 @@ type listener struct {
 }
 
 func newListener(ln net.Listener, limits *Limits, clients *Clients, busy []byte, log *slog.Logger) *listener {
+	preferReno(ln)
 	l := &listener{Listener: ln, limits: limits, clients: clients, busy: busy, log: log, stop: make(chan struct{})}
 	l.mu.conns = make(map[*conn]struct{})
 	return l
@@ -53,7 +54,6 @@ func (l *listener) Accept() (net.Conn, error) {
 		}
 		c := &conn{Conn: nc, socket: socket.New(nc), l: l, client: l.clients.client(nc), fitted: !l.plain}
 		if l.clients.conns.take(c.client, 1) {
-			preferReno(nc)
 			l.remember(c)
 			return c, nil
 		}

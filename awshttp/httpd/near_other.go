@@ -11,4 +11,4 @@ import (
 // send buffers.
 func shortestTrip(*net.TCPConn) time.Duration { return 0 }
 
-func preferReno(net.Conn) {}
+func preferReno(net.Listener) {}
