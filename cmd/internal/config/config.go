@@ -134,7 +134,7 @@ func Default() Config {
 		LogLevel:          "info",
 		AccessLog:         "errors",
 		InlineLimit:       maxInlineLimit,
-		MemoryLimit:       168 << 20,
+		MemoryLimit:       160 << 20,
 		CacheSize:         96 << 20,
 		ShutdownTimeout:   20 * time.Second,
 		DeleteGrace:       10 * time.Minute,

@@ -122,7 +122,7 @@ func Settings() []Setting {
 		{Name: "audit-interval", Usage: "`time` between syncs and deliveries of the audit", field: func(c *Config) any { return &c.AuditInterval }},
 		{Name: "pprof", Usage: "serve profiles at /debug/pprof/ of the admin listener",
 			field: func(c *Config) any { return &c.Pprof }},
-		{Name: "memory-limit", Usage: "soft limit of the heap, as `size` (168MiB); 0 for none",
+		{Name: "memory-limit", Usage: "soft limit of the heap, as `size` (160MiB); 0 for none",
 			field: func(c *Config) any { return (*size)(&c.MemoryLimit) }},
 		{Name: "cache-size", Usage: "block cache of the store, as `size`", field: func(c *Config) any { return (*size)(&c.CacheSize) }},
 		{Name: "inline-limit", Usage: "`size` up to which bodies lie in the store, and so on every member; 0 puts all on the devices",
