@@ -3,12 +3,14 @@ package blob
 import (
 	"errors"
 	"fmt"
+	"io"
 	"sync"
 	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/lookup"
 	"github.com/aureole-cloud/aureole/storage/syncmark"
 )
 
@@ -89,8 +91,17 @@ func (x *index) sync() error {
 
 // get returns the place of a blob. If the index does not have it, the error is ErrNotFound.
 func (x *index) get(part blobref.Partition, id blobref.ID) (place, error) {
+	return x.read((*pebble.DB).Get, part, id)
+}
+
+// getNew is get for a blob that probably does not exist.
+func (x *index) getNew(part blobref.Partition, id blobref.ID) (place, error) {
+	return x.read(lookup.Filtered, part, id)
+}
+
+func (x *index) read(get func(*pebble.DB, []byte) ([]byte, io.Closer, error), part blobref.Partition, id blobref.ID) (place, error) {
 	k := blobKey(part, id)
-	v, closer, err := x.db.Get(k[:])
+	v, closer, err := get(x.db, k[:])
 	if errors.Is(err, pebble.ErrNotFound) {
 		return place{}, ErrNotFound
 	}
@@ -221,7 +232,7 @@ func (x *index) commit(s *segment, entries []*entry) error {
 	added := make(map[blobref.ID]struct{}, len(entries)) // get does not see what is in the batch
 	for _, e := range entries {
 		offs = append(offs, e.place.off)
-		old, err := x.get(e.part, e.id)
+		old, err := x.getNew(e.part, e.id)
 		_, twice := added[e.id]
 		switch {
 		case err != nil && !errors.Is(err, ErrNotFound):

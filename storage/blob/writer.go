@@ -74,7 +74,7 @@ func (d *Device) Create(ctx context.Context, ref blobref.Ref, owner blobref.Back
 	if !d.claim(ref.ID) {
 		return nil, fmt.Errorf("%w: %s", ErrBusy, ref.ID)
 	}
-	_, err := d.index.get(ref.Partition, ref.ID)
+	_, err := d.index.getNew(ref.Partition, ref.ID)
 	if err == nil {
 		err = fmt.Errorf("%w: %s", ErrExists, ref.ID)
 	}

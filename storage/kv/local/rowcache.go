@@ -13,6 +13,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
+	"github.com/aureole-cloud/aureole/storage/lookup"
 )
 
 const (
@@ -108,8 +109,9 @@ type cachedReader struct {
 	cleared atomic.Uint64 // rows that were read before this count of writes are stale
 	key     []byte        // scratch of write
 
-	filter atomic.Pointer[keyFilter] // nil if there is none; a write adds its keys before Pebble applies it
-	absent atomic.Int64              // reads from Pebble that have found nothing
+	filter     atomic.Pointer[keyFilter] // nil if there is none; a write adds its keys before Pebble applies it
+	absent     atomic.Int64              // reads from Pebble that have found nothing
+	lastAbsent atomic.Bool               // the last one has
 }
 
 // nopCloser comes with the values from the cache.
@@ -129,10 +131,7 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 		return stored, nopCloser{}, nil
 	}
 	before := r.writes.Load()
-	stored, closer, err := r.db.Get(key)
-	if err == pebble.ErrNotFound {
-		r.absent.Add(1)
-	}
+	stored, closer, err := r.fromPebble(key)
 	row := cachedRow{hash: hash, keyLen: uint16(len(key)), readAt: before}
 	switch size := len(key) + len(stored); {
 	case err != pebble.ErrNotFound && (err != nil || len(stored) == 0):
@@ -141,6 +140,24 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 		r.add(set, key, row)
 	case size <= maxLargeRow && r.shard != kv.Control: // large rows of that shard are mostly read to be changed
 		r.addLarge(set, key, stored, row)
+	}
+	return stored, closer, err
+}
+
+// fromPebble reads a key from Pebble. If the last key was absent, it expects the same of this one, as during many uploads.
+func (r *cachedReader) fromPebble(key []byte) (stored []byte, closer io.Closer, err error) {
+	expectAbsent := r.lastAbsent.Load()
+	if expectAbsent {
+		stored, closer, err = lookup.Filtered(r.db, key)
+	} else {
+		stored, closer, err = r.db.Get(key)
+	}
+	absent := err == pebble.ErrNotFound
+	if absent {
+		r.absent.Add(1)
+	}
+	if absent != expectAbsent {
+		r.lastAbsent.Store(absent)
 	}
 	return stored, closer, err
 }
