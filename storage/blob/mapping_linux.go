@@ -2,6 +2,7 @@ package blob
 
 import (
 	"runtime/debug"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,6 +27,14 @@ func mapRange(fd int, off, n int64) (*mapping, error) {
 }
 
 func (m *mapping) close() { _ = unix.Munmap(m.pages) }
+
+// cached reports whether data[at] is in the page cache.
+func (m *mapping) cached(at int64) bool {
+	page := uintptr(unsafe.Pointer(&m.data[at])) &^ uintptr(unix.Getpagesize()-1)
+	var state byte
+	_, _, errno := unix.Syscall(unix.SYS_MINCORE, page, 1, uintptr(unsafe.Pointer(&state)))
+	return errno == 0 && state&1 != 0
+}
 
 // release removes data[start:end], and what the kernel has mapped with it, from the resident memory of the process. It stays
 // in the page cache.

@@ -10,11 +10,11 @@ import (
 
 // This file sends blobs to sockets without copying them, but still verifies them.
 //
-// The blob is mapped into memory. First, a run of blocks is put into a pipe by vmsplice(2). The pipe then refers to the pages
-// in the page cache. As long as it does, they cannot be evicted and read again from disk, and nothing writes to the pages of
-// committed blobs. Then the same pages are verified through the mapping. Only after that the pipe is sent to the socket. So
-// the data that is sent is the data that was verified, whatever happens on the disk. But if another program overwrites a
-// segment, it also changes the pages that a socket has not sent yet.
+// First, a run of blocks is spliced into a pipe. The pipe then refers to the pages in the page cache. As long as it does, they
+// cannot be evicted and read again from disk, and nothing writes to the pages of committed blobs. Then the same pages are
+// verified through a mapping of the file. Only after that the pipe is sent to the socket. So the data that is sent is the data
+// that was verified, whatever happens on the disk. But if another program overwrites a segment, it also changes the pages
+// that a socket has not sent yet.
 
 const (
 	pipeSize = 1 << 20 // the most that Linux allows unprivileged users by default
@@ -138,7 +138,13 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 		start, end := block*stride, min((block+count)*stride, int64(len(m.data)))
 		empty = false
 		run := m.data[start:end]
-		ok := pipe.fill(run, skip, length) && m.guard(func() bool { return intact(run, r.seed, block) == count })
+		var ok bool
+		if m.cached(end - 1) {
+			ok = pipe.fillFromMemory(run, skip, length)
+		} else { // while it waits for the disk, no part of the run counts as memory of the process
+			ok = pipe.fillFromFile(int(fd), r.place.body()+start, skip, length)
+		}
+		ok = ok && m.guard(func() bool { return intact(run, r.seed, block) == count })
 		m.release(start, end) // the client may be slow
 		if !ok {
 			return sent, errNoSplice
@@ -153,8 +159,9 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 	return sent, nil
 }
 
-// fill puts n bytes of the data in a run of blocks into the empty pipe, beginning at skip. It reports whether all are there.
-func (p *pipe) fill(run []byte, skip, n int64) bool {
+// fillFromMemory puts n bytes of the data in a run of blocks into the empty pipe, beginning at skip. It reports whether all
+// are there.
+func (p *pipe) fillFromMemory(run []byte, skip, n int64) bool {
 	pieces := make([]unix.Iovec, 0, pipeRun)
 	for at, left := int64(0), n; left > 0; at, skip = at+stride, 0 {
 		k := min(blockSize-skip, left)
@@ -165,4 +172,17 @@ func (p *pipe) fill(run []byte, skip, n int64) bool {
 	}
 	k, err := unix.Vmsplice(p.w, pieces, unix.SPLICE_F_NONBLOCK)
 	return err == nil && int64(k) == n
+}
+
+// fillFromFile is fillFromMemory for the run at an offset of a file. It takes a call for each block.
+func (p *pipe) fillFromFile(fd int, run, skip, n int64) bool {
+	for done := skip; done < skip+n; {
+		at := run + done/blockSize*stride + done%blockSize
+		k, err := unix.Splice(fd, &at, p.w, nil, int(min(blockSize-done%blockSize, skip+n-done)), unix.SPLICE_F_NONBLOCK)
+		if err != nil || k <= 0 {
+			return false
+		}
+		done += k
+	}
+	return true
 }

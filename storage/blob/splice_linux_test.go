@@ -64,12 +64,27 @@ func TestSplice(t *testing.T) {
 	}
 	defer rd.Close()
 
+	i, err := r.Stat(t.Context(), b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	file, err := os.Open(filepath.Join(o.Dir, "segments", filepath.Base(segmentFile(i.Segment))))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+
 	rng := rand.New(rand.NewPCG(5, 5))
 	for k := range 100 {
 		off, end := rng.Int64N(size), rng.Int64N(size+1)
 		off, end = min(off, end), max(off, end)
 		if k == 0 {
 			off, end = 0, size
+		}
+		if k%2 == 1 { // read from the disk
+			if err := unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED); err != nil {
+				t.Fatal(err)
+			}
 		}
 		var s pipeSink
 		n, err := rd.WriteRange(t.Context(), &s, off, end-off)
@@ -91,13 +106,9 @@ func TestSplice(t *testing.T) {
 		t.Errorf("the next client: %v, as written: %v", err, bytes.Equal(s.Bytes(), want))
 	}
 
-	i, err := r.Stat(t.Context(), b)
-	if err != nil {
-		t.Fatal(err)
-	}
 	const hurt = 21 // number of the damaged block
 	at := i.Offset + 60 + int64(len(i.Owner)) + hurt*(65536+4) + 99
-	flip(t, vfs.Default, filepath.Join(o.Dir, "segments", filepath.Base(segmentFile(i.Segment))), at, 3)
+	flip(t, vfs.Default, file.Name(), at, 3)
 	for _, off := range []int64{0, 70_000, 140_000, hurt * 65536, hurt*65536 + 500} {
 		var s pipeSink
 		var ce *blob.CorruptError
