@@ -10,10 +10,11 @@ import (
 // hugePage is the most that the kernel maps at once, on processors with pages of 4 KiB.
 const hugePage = 2 << 20
 
-// mapping is a range of a file in memory.
+// mapping is a range of a file in memory, for one pass from front to back.
 type mapping struct {
-	data  []byte // the range
-	pages []byte // the range, from the multiple of hugePage before it
+	data     []byte // the range
+	pages    []byte // the range, from the multiple of hugePage before it
+	released int64  // no page before this is resident
 }
 
 // mapRange maps n bytes of a file at off. The caller must call close.
@@ -36,12 +37,18 @@ func (m *mapping) cached(at int64) bool {
 	return errno == 0 && state&1 != 0
 }
 
-// release removes data[start:end], and what the kernel has mapped with it, from the resident memory of the process. It stays
-// in the page cache.
-func (m *mapping) release(start, end int64) {
-	before := int64(len(m.pages) - len(m.data))
-	from, to := (before+start)&^(hugePage-1), (before+end+hugePage-1)&^(hugePage-1)
-	_ = unix.Madvise(m.pages[from:min(to, int64(len(m.pages)))], unix.MADV_DONTNEED)
+// release removes data[:end] from the resident memory of the process. It stays in the page cache. Unless all is set, up to
+// hugePage bytes remain, so that they need not be mapped again for the data after them.
+func (m *mapping) release(end int64, all bool) {
+	end += int64(len(m.pages) - len(m.data))
+	from, to := m.released, end&^(hugePage-1)
+	m.released = to
+	if all {
+		to = min(to+hugePage, int64(len(m.pages)))
+	}
+	if from < to {
+		_ = unix.Madvise(m.pages[from:to], unix.MADV_DONTNEED)
+	}
 }
 
 // guard returns the result of read, which reads the mapping. It returns false if a page is beyond the end of the file or

@@ -28,6 +28,9 @@ const (
 // Further readers copy the data.
 const maxPipes = 32
 
+// maxResident is the maximum number of readers that keep a part of their mapping resident while they wait for their clients.
+const maxResident = 4
+
 // pipe is a pipe of pipeSize bytes.
 type pipe struct{ r, w int }
 
@@ -93,6 +96,12 @@ func (s *pipes) put(p *pipe, empty bool) {
 	p.close()
 }
 
+func (s *pipes) inUse() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.count - len(s.free)
+}
+
 // maxIdlePipes is the maximum number of unused pipes to keep.
 const maxIdlePipes = 8
 
@@ -145,7 +154,7 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 			ok = pipe.fillFromFile(int(fd), r.place.body()+start, skip, length)
 		}
 		ok = ok && m.guard(func() bool { return intact(run, r.seed, block) == count })
-		m.release(start, end) // the client may be slow
+		m.release(end, r.d.pipes.inUse() > maxResident)
 		if !ok {
 			return sent, errNoSplice
 		}

@@ -6,6 +6,9 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -155,5 +158,52 @@ func TestSpliceOfAFileThatIsCutShort(t *testing.T) {
 				t.Errorf("%d bytes, %v", n, err)
 			}
 		})
+	}
+}
+
+// TestMemoryOfWaitingSplices stops 30 readers in the middle of a blob. Only a few may keep pages of it resident.
+func TestMemoryOfWaitingSplices(t *testing.T) {
+	const size, readers = 12 << 20, 30
+	o := options(vfs.Default)
+	o.Dir, o.SegmentSize = filepath.Join(t.TempDir(), "dev"), 16<<20
+	r, b := open(t, o), ref(1, size)
+	r.put(b)
+	rd, err := r.Open(t.Context(), b)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer rd.Close()
+	var all sync.WaitGroup
+	defer all.Wait()
+	waiting, resume := make(chan struct{}), make(chan struct{})
+	defer close(resume)
+	for range readers {
+		s := &pipeSink{}
+		s.after = func() {
+			if s.Reset(); s.piped > 5<<20 {
+				s.after = s.Reset
+				waiting <- struct{}{}
+				<-resume
+			}
+		}
+		all.Go(func() {
+			if _, err := rd.WriteRange(t.Context(), s, 0, size); err != nil || s.piped != size {
+				t.Errorf("%d bytes were spliced: %v", s.piped, err)
+				waiting <- struct{}{}
+			}
+		})
+		<-waiting
+	}
+	maps, err := os.ReadFile("/proc/self/smaps")
+	if err != nil {
+		t.Fatal(err)
+	}
+	kib, found := 0, regexp.MustCompile(`(?s)/dev/segments/.*?Rss: +(\d+)`).FindAllSubmatch(maps, -1)
+	for _, m := range found {
+		n, _ := strconv.Atoi(string(m[1]))
+		kib += n
+	}
+	if len(found) != readers || kib > 16<<10 {
+		t.Errorf("%d mappings have %d KiB resident, want %d with at most 16 MiB", len(found), kib, readers)
 	}
 }
