@@ -16,13 +16,12 @@ import (
 // that was verified, whatever happens on the disk. But if another program overwrites a segment, it also changes the pages
 // that a socket has not sent yet.
 
-const (
-	pipeSize = 1 << 20 // the most that Linux allows unprivileged users by default
+// pipeSize is the most that Linux allows unprivileged users by default.
+const pipeSize = 1 << 20
 
-	// pipeRun is the number of blocks that fit into a pipe. A block needs one page more than its size, because it does not
-	// begin at the start of a page.
-	pipeRun = pipeSize / (blockSize + pageSize)
-)
+// pipeRun returns the number of blocks that fit into a pipe. A block needs one page more than its size, because it does not
+// begin at the start of a page.
+func pipeRun() int64 { return pipeSize / (blockSize + int64(unix.Getpagesize())) }
 
 // maxPipes is the maximum number of pipes of a device. A reader keeps its pipe until the client has received the data.
 // Further readers copy the data.
@@ -142,7 +141,7 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 			return sent, err
 		}
 		block, skip := (off+sent)/blockSize, (off+sent)%blockSize
-		length := min(pipeRun*blockSize-skip, n-sent)
+		length := min(pipeRun()*blockSize-skip, n-sent)
 		count := blocksOf(skip + length)
 		start, end := block*stride, min((block+count)*stride, int64(len(m.data)))
 		empty = false
@@ -171,7 +170,7 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 // fillFromMemory puts n bytes of the data in a run of blocks into the empty pipe, beginning at skip. It reports whether all
 // are there.
 func (p *pipe) fillFromMemory(run []byte, skip, n int64) bool {
-	pieces := make([]unix.Iovec, 0, pipeRun)
+	pieces := make([]unix.Iovec, 0, pipeSize/blockSize)
 	for at, left := int64(0), n; left > 0; at, skip = at+stride, 0 {
 		k := min(blockSize-skip, left)
 		piece := unix.Iovec{Base: &run[at+skip]}
