@@ -13,7 +13,8 @@ import (
 // Filtered returns what db.Get does. In a large database it is three times as fast for an absent key, and up to a quarter
 // slower for one that exists.
 func Filtered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
-	it, err := db.NewIter(&pebble.IterOptions{UseL6Filters: true})
+	next := append(key[:len(key):len(key)], 0)
+	it, err := db.NewIter(&pebble.IterOptions{UseL6Filters: true, LowerBound: key, UpperBound: next})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -22,8 +23,8 @@ func Filtered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
 			return value, it, nil
 		}
 	}
-	if err := it.Close(); err != nil { // also that of the seek or the value
-		return nil, nil, err
+	if it.Close() != nil { // also the error of the seek or the value
+		return db.Get(key) // it stops at the newest version, so it may not need the table that has failed
 	}
 	return nil, nil, pebble.ErrNotFound
 }

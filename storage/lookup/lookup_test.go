@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/aureole-cloud/aureole/storage/lookup"
 )
@@ -46,5 +47,32 @@ func TestFiltered(t *testing.T) {
 	}
 	if spared := db.Metrics().Filter.Hits; spared < 450 {
 		t.Errorf("the filter has answered for %d of 500 absent keys", spared)
+	}
+}
+
+// A table that cannot be read is an error for its keys, but not for those that were written again.
+func TestFilteredWithABadTable(t *testing.T) {
+	disk := &errorfs.Toggle{Injector: errorfs.ErrInjected.If(errorfs.Reads)}
+	db, err := pebble.Open("db", &pebble.Options{FS: errorfs.Wrap(vfs.NewMem(), disk)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer db.Close()
+	lost, again := []byte("a"), []byte("b")
+	if err := errors.Join(db.Set(lost, nil, nil), db.Set(again, nil, nil), db.Flush(), db.Set(again, []byte("new"), nil)); err != nil {
+		t.Fatal(err)
+	}
+	disk.On()
+	defer disk.Off()
+	if _, _, err := lookup.Filtered(db, lost); err == nil || errors.Is(err, pebble.ErrNotFound) {
+		t.Errorf("a key of the table: %v", err)
+	}
+	value, closer, err := lookup.Filtered(db, again)
+	if err != nil {
+		t.Fatalf("a key that was written again: %v", err)
+	}
+	defer closer.Close()
+	if string(value) != "new" {
+		t.Errorf("a key that was written again: %q", value)
 	}
 }
