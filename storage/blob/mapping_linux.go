@@ -37,6 +37,13 @@ func (m *mapping) cached(at int64) bool {
 	return errno == 0 && state&1 != 0
 }
 
+// load maps data[start:end] now. A page fault that waited for the disk would keep its processor, and delay the garbage
+// collector and so all requests. Errors are ignored; kernels before 5.14 cannot do it.
+func (m *mapping) load(start, end int64) {
+	before := int64(len(m.pages) - len(m.data))
+	_ = unix.Madvise(m.pages[(before+start)&^int64(unix.Getpagesize()-1):before+end], unix.MADV_POPULATE_READ)
+}
+
 // release removes data[:end] from the resident memory of the process. It stays in the page cache. Unless all is set, up to
 // hugePage bytes remain, so that they need not be mapped again for the data after them.
 func (m *mapping) release(end int64, all bool) {

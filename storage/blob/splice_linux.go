@@ -147,10 +147,14 @@ func (r *Reader) splice(ctx context.Context, w PipeWriter, off, n int64) (sent i
 		empty = false
 		run := m.data[start:end]
 		var ok bool
-		if m.cached(end - 1) {
+		cached := m.cached(end - 1)
+		if cached {
 			ok = pipe.fillFromMemory(run, skip, length)
 		} else { // while it waits for the disk, no part of the run counts as memory of the process
 			ok = pipe.fillFromFile(int(fd), r.place.body()+start, skip, length)
+		}
+		if !cached || length < count*blockSize { // the pipe may lack pages of the first and the last block
+			m.load(start, end)
 		}
 		ok = ok && m.guard(func() bool { return intact(run, r.seed, block) == count })
 		m.release(end, r.d.pipes.inUse() > maxResident)
@@ -190,7 +194,7 @@ func (p *pipe) fillFromFile(fd int, run, skip, n int64) bool {
 		if err != nil || k <= 0 {
 			return false
 		}
-		done += k
+		done += int64(k) // an int on 32-bit processors
 	}
 	return true
 }
