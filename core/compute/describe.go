@@ -15,7 +15,8 @@ import (
 
 // Each calls f with the instances of an account and their tags, in the order of their ids, beginning after the id after,
 // until f returns false. Terminated instances are included as long as they are visible. All instances come from one
-// snapshot, and Each reads no more rows than f is called for. f must not change the instance or the tags: they are shared.
+// snapshot, and Each reads no more rows than f is called for. When f gets an instance, reads of the network include the
+// instance's last change. f must not change the instance or the tags: they are shared.
 func (s *Service) Each(ctx context.Context, account, after string, f func(*Instance, tags.Set) bool) error {
 	err := s.view(ctx, func(v kv.View) (err error) {
 		tagged := tags.NewCursor(v, account)
@@ -27,7 +28,7 @@ func (s *Service) Each(ctx context.Context, account, after string, f func(*Insta
 		it := v.Scan(bounds)
 		defer func() { err = errors.Join(err, it.Close()) }()
 		for ok := it.First(); ok; ok = it.Next() {
-			i, err := s.decoded(it.Key(), it.Value(), it.Revision())
+			i, err := s.listed(ctx, it.Key(), it.Value(), it.Revision())
 			if err != nil {
 				return err
 			}
@@ -56,7 +57,7 @@ func (s *Service) EachOf(ctx context.Context, account string, ids []string, f fu
 			if err != nil {
 				return err
 			}
-			i, err := s.decoded(row, val.Data, val.Revision)
+			i, err := s.listed(ctx, row, val.Data, val.Revision)
 			if err != nil {
 				return err
 			}
@@ -71,6 +72,15 @@ func (s *Service) EachOf(ctx context.Context, account string, ids []string, f fu
 		return nil
 	})
 	return controlstore.Failed("compute.EachOf", err)
+}
+
+// listed is like decoded, but first waits until the network in memory has the commit that wrote the row. Otherwise a stopped
+// instance could show its public address.
+func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (*Instance, error) {
+	if err := s.cfg.Network.Await(ctx, rev); err != nil {
+		return nil, err
+	}
+	return s.decoded(key, value, rev)
 }
 
 // decoded returns the instance that a row holds, from the cache if possible.

@@ -76,6 +76,10 @@ func (s *Service) Report(ctx context.Context, account, id string, sight Observat
 		if err != nil {
 			return ignoreAbsent(err)
 		}
+		// An interface that the network does not know yet would not be released.
+		if err := s.cfg.Network.Await(ctx, rev); err != nil {
+			return err
+		}
 		before := *i
 		c := s.begin(v, b, account)
 		if changed, err := c.observe(i, sight); err != nil || !changed {

@@ -66,6 +66,7 @@ type cloud struct {
 	*compute.Service
 	store   kv.Store
 	nets    *network.Service
+	held    *heldStore // the store of nets
 	objects *objects
 	who     iam.Principal
 	image   string
@@ -91,15 +92,16 @@ func open(t testing.TB, vcpus, mib int64, q compute.Quotas) *cloud {
 		t.Fatal(err)
 	}
 	t.Cleanup(people.Close)
+	held := &heldStore{Store: store}
 	nets, err := network.Open(ctx, network.Config{
-		Store: store, Region: "us-east-1", Zones: []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}},
+		Store: held, Region: "us-east-1", Zones: []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}},
 		PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/16")}, Limits: network.DefaultLimits(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(nets.Close)
-	c := &cloud{store: store, nets: nets, objects: &objects{all: map[string]string{}}}
+	c := &cloud{store: store, nets: nets, held: held, objects: &objects{all: map[string]string{}}}
 	c.Service, err = compute.Open(ctx, compute.Config{
 		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: t.TempDir(), Quotas: q,
 		Types: func(name string) (compute.InstanceType, bool) {
