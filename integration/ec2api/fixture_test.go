@@ -188,10 +188,12 @@ func (f *fixture) mine() {
 	n["dopt2"] = *ok[ec2.CreateDhcpOptionsOutput](t)(c.CreateDhcpOptions(ctx, &ec2.CreateDhcpOptionsInput{
 		DhcpConfigurations: []types.NewDhcpConfiguration{{Key: aws.String("domain-name"), Values: []string{"example.net"}}}})).DhcpOptions.DhcpOptionsId
 	ok[ec2.AssociateDhcpOptionsOutput](t)(c.AssociateDhcpOptions(ctx, &ec2.AssociateDhcpOptionsInput{DhcpOptionsId: aws.String(n["dopt"]), VpcId: aws.String(n["vpc3"])}))
-	for _, name := range []string{"eni", "eni2"} {
+	// All addresses in this subnet are named. One that the server chose could be one that a test needs to be free.
+	n["secondary"] = "10.50.1.11"
+	for name, addresses := range map[string][2]string{"eni": {"10.50.1.10", n["secondary"]}, "eni2": {"10.50.1.20", "10.50.1.21"}} {
 		n[name] = *ok[ec2.CreateNetworkInterfaceOutput](t)(c.CreateNetworkInterface(ctx, &ec2.CreateNetworkInterfaceInput{SubnetId: aws.String(n["subnet"]), Groups: []string{n["sg"]},
-			PrivateIpAddresses:             []types.PrivateIpAddressSpecification{{PrivateIpAddress: aws.String(map[string]string{"eni": "10.50.1.10", "eni2": "10.50.1.20"}[name]), Primary: aws.Bool(true)}},
-			SecondaryPrivateIpAddressCount: aws.Int32(1)})).NetworkInterface.NetworkInterfaceId
+			PrivateIpAddresses: []types.PrivateIpAddressSpecification{{PrivateIpAddress: &addresses[0], Primary: aws.Bool(true)}, {PrivateIpAddress: &addresses[1]}},
+		})).NetworkInterface.NetworkInterfaceId
 	}
 	ok[ec2.CreateNetworkInterfaceOutput](t)(c.CreateNetworkInterface(ctx, &ec2.CreateNetworkInterfaceInput{SubnetId: aws.String(n["full"]), SecondaryPrivateIpAddressCount: aws.Int32(10)}))
 	for i := range 5 { // as many as the quota has
@@ -199,11 +201,6 @@ func (f *fixture) mine() {
 		n[fmt.Sprint("eipalloc", i)], n[fmt.Sprint("public", i)] = *a.AllocationId, *a.PublicIp
 	}
 	n["eipassoc"] = *ok[ec2.AssociateAddressOutput](t)(c.AssociateAddress(ctx, &ec2.AssociateAddressInput{AllocationId: aws.String(n["eipalloc1"]), NetworkInterfaceId: aws.String(n["eni"])})).AssociationId
-	for _, e := range ok[ec2.DescribeNetworkInterfacesOutput](t)(c.DescribeNetworkInterfaces(ctx, &ec2.DescribeNetworkInterfacesInput{NetworkInterfaceIds: []string{n["eni"]}})).NetworkInterfaces[0].PrivateIpAddresses {
-		if !*e.Primary {
-			n["secondary"] = *e.PrivateIpAddress
-		}
-	}
 	f.defaults(c, "")
 	f.instances(c)
 	f.profiles(c)
