@@ -8,6 +8,8 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
+
+	"github.com/aureole-cloud/aureole/storage/socket"
 )
 
 // conn is a connection whose deadlines are extended as long as the client makes progress.
@@ -31,6 +33,7 @@ type conn struct {
 	sinceMove            int       // bytes of the body since readLimit was last extended
 	bodyEnd              time.Time // deadline for the whole body; zero means none
 
+	body   int   // length of the response's body until its header is written; 0 if it is unknown
 	sent   int64 // bytes of the response that were copied to the socket
 	fitted bool  // fitBuffer was called, or is not needed
 
@@ -139,9 +142,16 @@ func (c *conn) Write(p []byte) (int, error) {
 	if !c.fitted && c.sent >= fitAfter {
 		c.fitBuffer()
 	}
+	// fasthttp writes the header and the beginning of a long body first. In a packet of their own they would cost both sides
+	// another pass through TCP, and wake the client twice.
+	write := io.Writer.Write
+	if len(p) <= c.body {
+		write = socket.WriteMore
+	}
+	c.body = 0
 	written := 0
 	for {
-		n, err := c.socket.Write(p[written:])
+		n, err := write(c.socket, p[written:])
 		written += n
 		c.sent += int64(n)
 		if n == 0 || err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {

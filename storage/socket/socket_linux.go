@@ -23,6 +23,7 @@ type socket struct {
 	*net.TCPConn
 	raw     syscall.RawConn
 	in, out transfer
+	flags   uintptr // of the current write
 }
 
 // transfer is the state of a read or write. It is reused, so that a call allocates nothing.
@@ -45,7 +46,7 @@ func New(c net.Conn) io.ReadWriter {
 	}
 	s := &socket{TCPConn: tcp, raw: raw}
 	s.in.try = func(fd uintptr) bool { return s.in.call(unix.SYS_RECVFROM, fd, 0) }
-	s.out.try = func(fd uintptr) bool { return s.out.call(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL) }
+	s.out.try = func(fd uintptr) bool { return s.out.call(unix.SYS_SENDTO, fd, unix.MSG_NOSIGNAL|s.flags) }
 	return s
 }
 
@@ -86,10 +87,22 @@ func (s *socket) Read(p []byte) (int, error) {
 	return s.in.result("read", s.raw.Read(s.in.try))
 }
 
-func (s *socket) Write(p []byte) (int, error) {
+func (s *socket) Write(p []byte) (int, error) { return s.write(p, 0) }
+
+// WriteMore is like Write, but lets the kernel keep p to send it together with the next write, which must follow soon. w must
+// come from New.
+func WriteMore(w io.Writer, p []byte) (int, error) {
+	if s, ok := w.(*socket); ok {
+		return s.write(p, unix.MSG_MORE)
+	}
+	return w.Write(p)
+}
+
+func (s *socket) write(p []byte, flags uintptr) (int, error) {
 	if len(p) == 0 || len(p) > maxRawWrite {
 		return s.TCPConn.Write(p)
 	}
+	s.flags = flags
 	for written := 0; ; {
 		s.out.p = p[written:]
 		n, err := s.out.result("write", s.raw.Write(s.out.try))

@@ -9,3 +9,6 @@ import (
 
 // New returns c.
 func New(c net.Conn) io.ReadWriter { return c }
+
+// WriteMore writes p to w.
+func WriteMore(w io.Writer, p []byte) (int, error) { return w.Write(p) }
