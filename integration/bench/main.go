@@ -14,6 +14,7 @@
 //	go run ./integration/bench                     all scenarios, about 15 minutes
 //	go run ./integration/bench -quick              one short round of everything, about a minute
 //	go run ./integration/bench -only put-4k-c32    some scenarios, by prefix, separated by commas
+//	go run ./integration/bench -ceiling            small uploads, also to a server that does nothing but hash and sync them
 //	go run ./integration/bench -lifecycle          LIST of 1,000,000 versions, a lifecycle pass over them beside requests
 //	go run ./integration/bench -session            a session of a role against the root's key
 //	go run ./integration/bench -backup             requests beside a backup
@@ -44,6 +45,7 @@ type config struct {
 	life     bool
 	backup   bool
 	session  bool
+	ceiling  bool
 	fill     bool // for -lifecycle: only create the versions
 	objects  int  // number of objects for listings
 	million  int  // number of objects for -scale
@@ -68,6 +70,8 @@ func main() {
 	flag.BoolVar(&c.life, "lifecycle", false, "measure a listing of -million versions and a lifecycle pass over them instead")
 	flag.BoolVar(&c.backup, "backup", false, "measure requests with and without a backup beside them instead")
 	flag.BoolVar(&c.session, "session", false, "compare a session of a role with the root's key, instead of our server with a peer")
+	flag.BoolVar(&c.ceiling, "ceiling", false, "measure small uploads only, with one more peer that does nothing but hash and sync them")
+	ceilingLog := flag.String(ceilingFlag, "", "be that peer, with a log in this folder (-ceiling starts it)")
 	flag.BoolVar(&c.fill, "fill", false, "with -lifecycle and -dir: only make the versions, for a later run")
 	flag.IntVar(&c.million, "million", 1_000_000, "objects of the scale run")
 	flag.StringVar(&c.dir, "dir", "", "folder for the server's data (default: a temporary one)")
@@ -77,6 +81,13 @@ func main() {
 	flag.BoolVar(&c.tls, "tls", false, "measure over TLS")
 	flag.IntVar(&c.devices, "devices", 1, "data folders of our server")
 	flag.Parse()
+	if *ceilingLog != "" {
+		fmt.Fprintln(os.Stderr, "ceiling:", serveCeiling(*ceilingLog))
+		os.Exit(1)
+	}
+	if c.ceiling {
+		only = "put-4k,put-100k"
+	}
 	if only != "" {
 		c.only = strings.Split(only, ",")
 	}
@@ -141,6 +152,14 @@ func run(ctx context.Context, c config) error {
 		if peer != nil {
 			targets = append(targets, peer)
 		}
+	}
+	if c.ceiling {
+		ceiling, stop, err := startCeiling(dir)
+		if err != nil {
+			return fmt.Errorf("ceiling: %w", err)
+		}
+		defer stop()
+		targets = append(targets, ceiling)
 	}
 	fmt.Printf("%d cores, %s, %d rounds of %v\n", runtime.NumCPU(), runtime.Version(), c.rounds, c.duration)
 	for _, t := range targets {
