@@ -141,8 +141,8 @@ func (g *guard) make(op, name string, call func() (vfs.File, error)) (vfs.File, 
 	}
 	if op == "create" && strings.HasSuffix(name, ".sst") {
 		f = newTableFile(f)
-	} else if op == "create" && kind == logFile {
-		f = &newLog{File: f}
+	} else if op != "open" && kind == logFile {
+		f = newGrowingLog(f)
 	}
 	return &guardFile{File: f, g: g, kind: kind, name: g.PathBase(name)}, nil
 }

@@ -7,14 +7,25 @@ const (
 	zeroAhead = 8 * zeroPiece
 )
 
-// newLog is a log that does not reuse a file. A sync of new blocks must write the file's metadata too, even if they were
-// preallocated. So zeros are written ahead of the records, and most syncs only overwrite blocks, as in a reused log.
-type newLog struct {
+// growingLog is a log that may grow beyond the end of its file. A sync of new blocks must write the file's metadata too, even
+// if they were preallocated. So zeros are written ahead of the records, and most syncs only overwrite blocks.
+//
+// A reused file needs them too: the first logs after a start are short, and Pebble reuses them for long ones.
+type growingLog struct {
 	vfs.File
-	written, zeroed int64
+	written int64
+	zeroed  int64 // end of the file
 }
 
-func (l *newLog) Write(p []byte) (int, error) {
+func newGrowingLog(f vfs.File) vfs.File {
+	info, err := f.Stat()
+	if err != nil {
+		return f
+	}
+	return &growingLog{File: f, zeroed: info.Size()}
+}
+
+func (l *growingLog) Write(p []byte) (int, error) {
 	n, err := l.File.Write(p)
 	l.written += int64(n)
 	if err != nil || l.written < max(l.zeroed, zeroPiece) { // a log that stays short needs none
