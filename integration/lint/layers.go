@@ -105,7 +105,7 @@ var libraries = map[string][]string{
 	"github.com/hashicorp/raft":          {"storage/kv/replicated"},
 	"github.com/cockroachdb/pebble/v2":   {"storage/..."},
 	"github.com/gofiber/":                {"awshttp/...", "s3api/...", "ec2api/...", "iamapi/...", "cmd/internal/dispatch", "cmd/internal/server"},
-	"github.com/valyala/fasthttp":        {"awshttp/...", "s3api/...", "ec2api/...", "iamapi/...", "cmd/internal/dispatch", "cmd/internal/server"},
+	"github.com/valyala/fasthttp":        {"awshttp/...", "s3api/...", "ec2api/...", "iamapi/...", "cmd/internal/dispatch", "cmd/internal/server", "integration/bench"},
 	"github.com/spf13/":                  {"cmd/..."},
 	"github.com/knadh/":                  {"cmd/..."},
 	"github.com/prometheus/":             {"cmd/...", "integration/..."},
