@@ -8,8 +8,10 @@ import (
 	"os"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/cli"
+	"github.com/aureole-cloud/aureole/hypervisor/confine"
 )
 
 func main() {
+	confine.Main()
 	os.Exit(cli.Main(os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))
 }

@@ -1,7 +1,6 @@
 package image
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -45,27 +44,27 @@ func Open(ctx context.Context, d *hypervisor.Disk) (*Device, error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	socket := filepath.Join(dir, "s")
-	args := []string{"--socket=" + socket, "--cache=writeback", source(d)}
-	if d.ReadOnly {
-		args = append(args, "--read-only")
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: filepath.Join(dir, "s")})
+	if err != nil {
+		return nil, err
 	}
 	dev := &Device{done: make(chan error, 1)}
+	if dev.conn, err = net.Dial("unix", listener.Addr().String()); err != nil {
+		return nil, errors.Join(err, listener.Close())
+	}
+	t := newTool(d.Key)
+	t.command.Listener = listener
+	args := []string{"--cache=writeback"}
+	if d.ReadOnly {
+		args = append(args, "--read-only", t.readOnlyDisk(d))
+	} else {
+		args = append(args, t.disk(d, d.Path))
+	}
 	ctx, stop := context.WithCancel(ctx)
 	go func() {
 		defer stop()
-		dev.done <- run(ctx, tool(ctx, d.Key, "qemu-nbd", args...))
+		dev.done <- t.run(ctx, "qemu-nbd", args...)
 	}()
-	for {
-		if dev.conn, err = net.Dial("unix", socket); err == nil {
-			break
-		}
-		select {
-		case ended := <-dev.done:
-			return nil, fmt.Errorf("open %s: %w", d.Path, cmp.Or(ended, err))
-		case <-time.After(5 * time.Millisecond):
-		}
-	}
 	if err := dev.handshake(); err != nil {
 		defer time.AfterFunc(time.Second, stop).Stop() // it has that long to say why
 		return nil, fmt.Errorf("open %s: %w", d.Path, errors.Join(err, dev.conn.Close(), <-dev.done))

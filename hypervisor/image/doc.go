@@ -8,11 +8,13 @@
 //     host. So is an image whose disk would be larger than the limit.
 //   - New files are written under a temporary name, synced and renamed, so a file with its final name is complete. An
 //     existing overlay is never replaced, because it holds a machine's data.
-//   - External programs run with a memory limit, end when their context is done, and read no configuration of the user.
+//   - The header check is not trusted. Every run of a QEMU tool is confined to the files of its disk, without privilege
+//     or network (package confine), and opens no backing file that a header names. Without confinement no tool runs.
 //
 // # Needs
 //
-// qemu-img, qemu-nbd and prlimit in the PATH. The supported formats are raw, qcow2, vmdk, vhd and vhdx.
+// qemu-img and qemu-nbd in the PATH, and what package confine needs. The supported formats are raw, qcow2, vmdk, vhd
+// and vhdx.
 //
 // # What it may not know
 //

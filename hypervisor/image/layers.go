@@ -10,54 +10,12 @@ import (
 	"io"
 	"iter"
 	"os"
-	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
-
-// The functions of this file work on disks of several layers. They name every file and its format to the tools, so the
-// names of backing files in headers decide nothing.
-
-// source returns the name by which the tools open a disk.
-func source(d *hypervisor.Disk) string { return sourceWriting(d, d.Path) }
-
-// sourceWriting is like source, and names the files that may be written. Only those are opened by d.Through, because the tools
-// refuse an export below a header that names a backing file.
-func sourceWriting(d *hypervisor.Disk, written ...string) string {
-	node := func(path string, format hypervisor.Format, below map[string]any) map[string]any {
-		n := map[string]any{"driver": format, "file": map[string]any{"driver": "file", "filename": path}}
-		if format == hypervisor.QCOW2 {
-			n["backing"] = below
-		}
-		return n
-	}
-	export := func(socket, name string) map[string]any {
-		return map[string]any{"driver": "nbd", "export": name, "server": map[string]any{"type": "unix", "path": socket}}
-	}
-	var top map[string]any
-	if b := d.Backing; b != nil {
-		top = node(b.Path, b.Format, nil)
-		if b.Export != "" {
-			top["file"] = export(b.Path, b.Export)
-		}
-	}
-	for _, path := range slices.Backward(append([]string{d.Path}, d.Layers...)) {
-		top = node(path, d.Format, top)
-		if d.Through != "" && slices.Contains(written, path) {
-			top["file"] = export(d.Through, path)
-		}
-		if d.Key != "" && d.Format == hypervisor.Raw {
-			top["driver"], top["key-secret"] = "luks", "key"
-		} else if d.Key != "" {
-			top["encrypt"] = map[string]any{"format": "luks", "key-secret": "key"}
-		}
-	}
-	text, _ := json.Marshal(top) // maps of strings always encode
-	return "json:" + string(text)
-}
 
 // CreateLayer makes the empty file d.Path of size bytes, on top of the other files of d. It replaces a file of that
 // name and does not sync: the caller gives a temporary name.
@@ -94,12 +52,10 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 func create(ctx context.Context, d *hypervisor.Disk, size int64, options ...string) error {
 	const attempts = 100
 	for n := 1; ; n++ {
-		args := slices.Concat([]string{"create", "-q"}, options, []string{d.Path, strconv.FormatInt(size, 10)})
-		err := run(ctx, tool(ctx, d.Key, "qemu-img", args...))
+		t := newTool(d.Key)
+		target := []string{t.command.Output(d.Path), strconv.FormatInt(size, 10)}
+		err := t.qemuImg(ctx, slices.Concat([]string{"create", "-q"}, options, target)...)
 		if err == nil || n == attempts || !strings.Contains(err.Error(), "Unable to get accurate CPU usage") {
-			return err
-		}
-		if err := os.WriteFile(d.Path, nil, 0o600); err != nil { // the tool has removed it, and would make one that all can read
 			return err
 		}
 	}
@@ -113,8 +69,8 @@ func createRaw(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	if err := create(ctx, d, size, "-f", "luks", "-o", "key-secret=key,iter-time=10"); err != nil {
 		return err
 	}
-	bytes := strconv.FormatInt(size, 10)
-	return run(ctx, tool(ctx, d.Key, "qemu-img", "convert", "-n", `json:{"driver":"null-co","read-zeroes":true,"size":`+bytes+`}`, "-O", "luks", source(d)))
+	t, zeros := newTool(d.Key), node{"driver": "null-co", "read-zeroes": true, "size": size}
+	return t.qemuImg(ctx, "convert", "-n", zeros.name(), "-O", "luks", t.disk(d, d.Path))
 }
 
 // LayerSize returns the size of the disk in a file that CreateLayer made, in bytes.
@@ -133,7 +89,8 @@ func LayerSize(path string) (int64, error) {
 
 // GrowLayer grows a disk that no machine uses to size bytes. It refuses to shrink it.
 func GrowLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
-	if err := run(ctx, tool(ctx, d.Key, "qemu-img", "resize", "-q", source(d), strconv.FormatInt(size, 10))); err != nil {
+	t := newTool(d.Key)
+	if err := t.qemuImg(ctx, "resize", "-q", t.disk(d, d.Path), strconv.FormatInt(size, 10)); err != nil {
 		return err
 	}
 	return syncFile(d.Path)
@@ -153,11 +110,13 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	if d.Through != "" {
 		alone := part
 		alone.Layers, alone.Backing = nil, nil
-		if err := run(ctx, tool(ctx, d.Key, "qemu-img", "rebase", "-u", "-b", "", source(&alone))); err != nil {
+		t := newTool(d.Key)
+		if err := t.qemuImg(ctx, "rebase", "-u", "-b", "", t.disk(&alone, alone.Path)); err != nil {
 			return err
 		}
 	}
-	if err := run(ctx, tool(ctx, d.Key, "qemu-img", "commit", "-q", "-d", sourceWriting(&part, part.Path, bottom))); err != nil {
+	t := newTool(d.Key)
+	if err := t.qemuImg(ctx, "commit", "-q", "-d", t.disk(&part, part.Path, bottom)); err != nil {
 		return err
 	}
 	if err := syncFile(bottom); err != nil {
@@ -165,7 +124,8 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	}
 	// The header is kept true for operators who open the files by hand.
 	part.Path, part.Layers, part.Backing = above, nil, nil
-	return run(ctx, tool(ctx, d.Key, "qemu-img", "rebase", "-u", "-F", string(QCOW2), "-b", bottom, source(&part)))
+	t = newTool(d.Key)
+	return t.qemuImg(ctx, "rebase", "-u", "-F", string(QCOW2), "-b", bottom, t.disk(&part, part.Path))
 }
 
 // extent is a range of a disk, as qemu-img map prints it.
@@ -176,13 +136,13 @@ type extent struct {
 	Offset        int64 // in that file; 0 for compressed data
 }
 
-// eachExtent runs qemu-img map and calls f with what it prints.
-func eachExtent(ctx context.Context, cmd *exec.Cmd, f func(extent)) error {
+// eachExtent runs qemu-img map on a disk and calls f with what it prints.
+func (t *tool) eachExtent(ctx context.Context, disk string, f func(extent)) error {
 	r, w := io.Pipe()
 	defer r.Close()
-	cmd.Stdout = w
+	t.command.Stdout = w
 	done := make(chan error, 1)
-	go func() { done <- errors.Join(run(ctx, cmd), w.Close()) }()
+	go func() { done <- errors.Join(t.qemuImg(ctx, "map", "--output=json", disk), w.Close()) }()
 
 	list := json.NewDecoder(r)
 	_, err := list.Token()
@@ -201,7 +161,8 @@ func eachExtent(ctx context.Context, cmd *exec.Cmd, f func(extent)) error {
 // layers, as many as given, have changed.
 func Blocks(ctx context.Context, d *hypervisor.Disk, blockSize int64, layers int) (iter.Seq2[int64, bool], error) {
 	var data, wanted bitset
-	err := eachExtent(ctx, tool(ctx, d.Key, "qemu-img", "map", "--output=json", source(d)), func(e extent) {
+	t := newTool(d.Key)
+	err := t.eachExtent(ctx, t.readOnlyDisk(d), func(e extent) {
 		if d.Backing != nil && d.Backing.Export != "" && !e.Data { // see package nbd
 			e.Zero = true
 		}

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 )
 
 // Convert converts an image of any supported format to a qcow2 image without a backing file, and returns its description.
@@ -17,14 +15,20 @@ func Convert(ctx context.Context, from, to string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	err = atomically(to, func(tmp string) error {
-		// Name the formats of both files, so that qemu-img guesses neither.
-		source := []string{"-f", string(info.Format), fileName(from)}
-		if info.Format == VHD {
-			// The size that follows from the disk geometry is rounded down, so the disk would lose its end.
-			source = []string{"--image-opts", "driver=vpc,force_size_calc=current_size,file.driver=file,file.filename=" + strings.ReplaceAll(from, ",", ",,")}
-		}
-		if err := qemuImg(ctx, slices.Concat([]string{"convert", "-O", string(QCOW2)}, source, []string{fileName(tmp)})...); err != nil {
+	if err = refuseReferences(ctx, from, info.Format); err == nil {
+		err = convert(ctx, from, info, to)
+	}
+	if err != nil {
+		return Info{}, fmt.Errorf("convert %s: %w", from, err)
+	}
+	return Inspect(to)
+}
+
+func convert(ctx context.Context, from string, info Info, to string) error {
+	return atomically(to, func(tmp string) error {
+		t := newTool("")
+		err := t.qemuImg(ctx, "convert", "-O", string(QCOW2), t.standalone(from, info.Format), t.command.Output(tmp))
+		if err != nil {
 			return err
 		}
 		made, err := Inspect(tmp)
@@ -33,27 +37,24 @@ func Convert(ctx context.Context, from, to string) (Info, error) {
 		}
 		return err
 	})
-	if err != nil {
-		return Info{}, fmt.Errorf("convert %s: %w", from, err)
-	}
-	return Inspect(to)
 }
 
 // Pack converts a disk to a file for other hypervisors. It is told the format of the disk, since a guest may have written
 // anything to a raw one.
 func Pack(ctx context.Context, from string, have Format, to string, want Format) error {
-	args := []string{"convert", "-f", string(have), "-O", string(want)}
+	args := []string{"convert", "-O", string(want)}
 	switch want {
 	case VMDK:
 		args = append(args, "-o", "subformat=streamOptimized")
 	case VHD:
 		args = append(args, "-o", "force_size=on")
 	}
-	return qemuImg(ctx, append(args, fileName(from), fileName(to))...)
+	if err := os.WriteFile(to, nil, 0o600); err != nil {
+		return err
+	}
+	t := newTool("")
+	return t.qemuImg(ctx, append(args, t.standalone(from, have), t.command.Output(to))...)
 }
-
-// fileName returns path in a form that qemu-img does not take for a protocol if there is a colon in the name.
-func fileName(path string) string { return "file:" + path }
 
 // atomically calls make with a temporary name in the same folder, syncs the file, renames it to path and syncs the folder.
 func atomically(path string, make func(tmp string) error) error {

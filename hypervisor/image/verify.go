@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -21,17 +22,79 @@ func Verify(ctx context.Context, path string) (Info, error) {
 	if err != nil {
 		return Info{}, err
 	}
-	err = verify(ctx, path, info)
-	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 1 { // qemu-img cannot read it
-		err = fmt.Errorf("%w (%s)", errCutOff, err.Error())
-	}
-	if err != nil {
+	if err := verify(ctx, path, info); err != nil {
 		return Info{}, fmt.Errorf("verify %s: %w", path, err)
 	}
 	return info, nil
 }
 
 func verify(ctx context.Context, path string, info Info) error {
+	if err := refuseReferences(ctx, path, info.Format); err != nil {
+		return err
+	}
+	return blameImage(verifyComplete(ctx, path, info))
+}
+
+// blameImage turns the error of a qemu-img that could not read an image into an ErrFormat.
+func blameImage(err error) error {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == 1 {
+		return fmt.Errorf("%w (%s)", errCutOff, err.Error())
+	}
+	return err
+}
+
+// refuseReferences asks QEMU whether an image refers to another file, because QEMU may read a header differently than
+// Inspect does. A confined tool could not open that file, but the image would be imported with parts missing.
+func refuseReferences(ctx context.Context, path string, format Format) error {
+	if format == Raw {
+		return nil
+	}
+	var out bytes.Buffer
+	t := newTool("")
+	t.command.Stdout = &limitedWriter{&out, maxInfoSize}
+	self := t.command.Input(path)
+	// The subcommand info opens no backing file, and would not report one for a name that rules it out.
+	if err := t.qemuImg(ctx, "info", "--output=json", "-f", string(format), self); err != nil {
+		return blameImage(err)
+	}
+	var info struct {
+		Backing  string `json:"backing-filename"`
+		Specific struct {
+			Data struct {
+				DataFile string `json:"data-file"`
+				Extents  []struct{ Filename string }
+			}
+		} `json:"format-specific"`
+	}
+	if err := json.Unmarshal(out.Bytes(), &info); err != nil {
+		return fmt.Errorf("%w: qemu-img cannot describe the image", ErrFormat)
+	}
+	refers := info.Backing != "" || info.Specific.Data.DataFile != ""
+	for _, e := range info.Specific.Data.Extents {
+		refers = refers || e.Filename != self
+	}
+	if refers {
+		return fmt.Errorf("%w: it has a backing file, a data file or a separate extent", ErrReference)
+	}
+	return nil
+}
+
+// maxInfoSize limits the output of qemu-img info, which lists the snapshots of an image.
+const maxInfoSize = 32 << 20
+
+// limitedWriter discards what is written after its first bytes.
+type limitedWriter struct {
+	buffer *bytes.Buffer
+	limit  int
+}
+
+func (w *limitedWriter) Write(p []byte) (int, error) {
+	w.buffer.Write(p[:min(len(p), w.limit-w.buffer.Len())])
+	return len(p), nil
+}
+
+// verifyComplete checks that an image is not cut off.
+func verifyComplete(ctx context.Context, path string, info Info) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -41,7 +104,6 @@ func verify(ctx context.Context, path string, info Info) error {
 	if err != nil || info.Format == Raw {
 		return err
 	}
-	format, file := string(info.Format), fileName(path)
 	switch info.Format {
 	case VHD:
 		return verifyFooter(f, size)
@@ -51,7 +113,8 @@ func verify(ctx context.Context, path string, info Info) error {
 		}
 	}
 	end, compressed := int64(0), false
-	err = eachExtent(ctx, tool(ctx, "", "qemu-img", "map", "--output=json", "-f", format, file), func(e extent) {
+	t := newTool("")
+	err = t.eachExtent(ctx, t.standalone(path, info.Format), func(e extent) {
 		if e.Data && e.Offset > 0 {
 			end = max(end, e.Offset+e.Length)
 		}
@@ -63,7 +126,8 @@ func verify(ctx context.Context, path string, info Info) error {
 	case end > size:
 		return errCutOff
 	case compressed && info.Format == VMDK: // reading compares its checksums
-		return qemuImg(ctx, "convert", "-n", "--target-is-zero", "-f", format, "--target-image-opts", file, fmt.Sprint("driver=null-co,size=", info.VirtualSize))
+		t, discard := newTool(""), fmt.Sprint("driver=null-co,size=", info.VirtualSize)
+		return t.qemuImg(ctx, "convert", "-n", "--target-is-zero", "--target-image-opts", t.standalone(path, VMDK), discard)
 	}
 	return nil
 }

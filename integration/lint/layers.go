@@ -89,9 +89,11 @@ var layers = map[string][]string{
 	"netfw/imds":   {},
 
 	"hypervisor":           {},
-	"hypervisor/libvirt":   {"hypervisor"},
+	"hypervisor/acl":       {},
+	"hypervisor/confine":   {"hypervisor/acl"},
+	"hypervisor/libvirt":   {"hypervisor", "hypervisor/acl"},
 	"hypervisor/hypertest": {"hypervisor"},
-	"hypervisor/image":     {"hypervisor"},
+	"hypervisor/image":     {"hypervisor", "hypervisor/confine"},
 	"hypervisor/fence":     {},
 	"hypervisor/nbd":       {},
 	"hypervisor/tinyimage": {},

@@ -1,0 +1,9 @@
+//go:build !amd64 && !arm64
+
+package confine
+
+import "errors"
+
+func restrictSyscalls() error {
+	return errors.New("there is no seccomp filter for this architecture; use a host with amd64 or arm64")
+}
