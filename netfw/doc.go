@@ -6,7 +6,9 @@
 //   - Each network (VPC) has a network namespace of its own, so networks with the same addresses do not affect each
 //     other. There are no bridges: every packet of a guest is routed and passes the firewall rules of both ends.
 //   - The firewall rules of an interface are in force before its first packet can pass, and are removed only after its
-//     tap. Each change of the rules is one atomic transaction. If it fails, the old rules stay in force.
+//     tap. Each change of the rules is one atomic transaction.
+//   - Errors fail closed. An interface, group or ACL that is invalid loses its former rights, and does not keep the rights
+//     of others from being taken away.
 //   - A guest can only use the addresses of its interface: the source MAC, the source IP address and ARP messages are
 //     checked. Packets that fail the check are dropped and counted.
 //   - The state in the kernel stays when the process ends, whether by Close or by a crash, and guests keep their

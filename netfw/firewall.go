@@ -60,7 +60,7 @@ func (n *network) translate(want *Network, desired map[string]Interface) []nft.T
 	seen := make(map[string]bool, len(desired))
 	for k := range want.Interfaces {
 		i, ok := desired[want.Interfaces[k].ID]
-		if !ok || seen[i.ID] {
+		if !ok || seen[i.ID] || len(i.Addresses) == 0 {
 			continue
 		}
 		seen[i.ID] = true

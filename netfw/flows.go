@@ -39,7 +39,7 @@ func (n *network) natBindings() map[netip.Addr]natBinding {
 // killed before it deleted connections. So endFlows then deletes those that could not begin under the present rules.
 // An interface that moves to another host keeps its connections with the guests that stay.
 func (n *network) endFlows(want *Network, had []nft.Tap, adopts, remoteChanged bool) error {
-	if !adopts && !remoteChanged && len(had) == len(n.taps) && (len(had) == 0 || &had[0] == &n.taps[0]) {
+	if !adopts && !remoteChanged && !n.staleFlows && len(had) == len(n.taps) && (len(had) == 0 || &had[0] == &n.taps[0]) {
 		return nil // the same slice: the taps have not changed
 	}
 	before, now := n.bindings, n.natBindings()

@@ -16,8 +16,8 @@ var (
 	ErrPrivilege = errors.New("this process may not administer the network of the host")
 	// ErrUnsupported means that the kernel lacks a feature, which the message names.
 	ErrUnsupported = errors.New("the kernel lacks what the network needs")
-	// ErrInvalid means that the desired state is invalid. The message names the network, interface or group; nothing of it
-	// was changed.
+	// ErrInvalid means that the desired state is invalid. The message names the network, interface or group, which now
+	// allows nothing.
 	ErrInvalid = errors.New("invalid network")
 	// ErrNotFound means that no network or interface with that id was applied.
 	ErrNotFound = errors.New("no such network or interface")

@@ -43,24 +43,45 @@ func newNetwork(h *Host, id string) *network {
 	return &network{host: h, id: id, plugged: map[string]Interface{}, desired: map[string]Interface{}}
 }
 
-// Apply gives a network the state that want describes, and changes only what differs. If a part fails, Apply continues
-// with the others and returns all errors, joined. The failed part keeps its former state.
+// Apply gives a network the state that want describes, and changes only what differs. If a part is invalid or fails, Apply
+// continues with the others and returns all errors, joined. An invalid part fails closed: it loses its former rights.
 func (h *Host) Apply(ctx context.Context, want Network) error {
-	if err := want.check(); err != nil {
+	if !validID.MatchString(want.ID) {
+		return fmt.Errorf("%w: network id %q", ErrInvalid, want.ID)
+	}
+	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if err := want.check(); err != nil {
+		return errors.Join(err, h.disconnect(&want))
+	}
 	if err := h.prepare(); err != nil {
-		return err
+		return errors.Join(err, h.disconnect(&want))
 	}
 	n, err := h.lockNetwork(want.ID)
 	if err != nil {
 		return err
 	}
 	defer n.mu.Unlock()
-	if err := ctx.Err(); err != nil {
-		return err
+	invalid := want.dropInvalid()
+	return errors.Join(invalid, n.apply(&want))
+}
+
+// disconnect takes all addresses and rules from the interfaces of a network that cannot be applied. The interfaces of want
+// keep their taps, so that a later Apply can connect the guests again.
+func (h *Host) disconnect(want *Network) error {
+	n, err := h.network(want.ID, false)
+	if err != nil {
+		return nil // this process has not applied the network; Sweep removes what an earlier process left
 	}
-	return n.apply(&want)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	v := n.view.Load()
+	if n.removed || v == nil {
+		return nil
+	}
+	// Without subnets, every interface is invalid.
+	return n.apply(&Network{ID: n.id, CIDRs: v.network.CIDRs, MTU: v.network.MTU, Interfaces: want.Interfaces})
 }
 
 // apply changes the network in an order that never leaves a tap without its rules: first it removes taps, then it changes
@@ -119,7 +140,7 @@ func (n *network) apply(want *Network) error {
 
 // unchanged reports whether the interfaces, their order and the router settings are the same as in the last Apply.
 func (n *network) unchanged(want *Network) bool {
-	if len(n.order) != len(want.Interfaces) || !n.routed(want) {
+	if n.order == nil || len(n.order) != len(want.Interfaces) || !n.routed(want) {
 		return false
 	}
 	for k := range want.Interfaces {
@@ -130,7 +151,8 @@ func (n *network) unchanged(want *Network) bool {
 	return true
 }
 
-// choose returns the desired interfaces and the errors of invalid ones. An invalid interface keeps its former settings.
+// choose returns the desired interfaces and the errors of invalid ones. An invalid interface that was applied before keeps
+// its tap, which the guest has open, and loses all addresses and rules.
 func (n *network) choose(want *Network) (map[string]Interface, []error) {
 	var errs []error
 	subnets := make(map[string]Subnet, len(want.Subnets))
@@ -144,7 +166,7 @@ func (n *network) choose(want *Network) (map[string]Interface, []error) {
 		if err := want.checkInterface(i, subnets); err != nil {
 			errs = append(errs, err)
 			if old, ok := n.desired[i.ID]; ok {
-				desired[i.ID] = old
+				desired[i.ID] = Interface{ID: old.ID, MAC: old.MAC}
 			}
 			continue
 		}

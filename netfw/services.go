@@ -83,7 +83,7 @@ func (n *network) stopServices() {
 func (n *network) lease(index int) (dhcp.Lease, bool) {
 	v := n.view.Load()
 	i, ok := v.interfaces[v.byIndex[index]]
-	if !ok {
+	if !ok || len(i.Addresses) == 0 {
 		return dhcp.Lease{}, false
 	}
 	s := v.subnets[i.Subnet]

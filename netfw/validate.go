@@ -1,10 +1,14 @@
 package netfw
 
 import (
+	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // validID matches resource ids: a word, a dash and hex digits.
@@ -14,11 +18,8 @@ var validPrefix = regexp.MustCompile(`^[a-z][a-z0-9]{1,2}$`)
 
 const maxMTU = 9500
 
-// check returns an error if the network as a whole is invalid.
+// check returns an error if the settings that all parts of the network depend on are invalid.
 func (n *Network) check() error {
-	if !validID.MatchString(n.ID) {
-		return fmt.Errorf("%w: network id %q", ErrInvalid, n.ID)
-	}
 	if n.MTU != 0 && (n.MTU < 576 || n.MTU > maxMTU) {
 		return fmt.Errorf("%w: %s: MTU %d", ErrInvalid, n.ID, n.MTU)
 	}
@@ -33,25 +34,41 @@ func (n *Network) check() error {
 	if n.VNI < 0 || n.VNI > MaxVNI || n.VNI == 0 && len(n.Remote) > 0 {
 		return fmt.Errorf("%w: %s: VNI %d", ErrInvalid, n.ID, n.VNI)
 	}
-	for _, r := range n.Remote {
-		if !r.Host.Is4() || slices.ContainsFunc(r.Addresses, func(a Address) bool { return !n.contains(a.IP) }) {
-			return fmt.Errorf("%w: %s: addresses of interface %s on host %s", ErrInvalid, n.ID, r.ID, r.Host)
-		}
+	return nil
+}
+
+// dropInvalid removes the invalid remote interfaces and subnets from n, makes invalid ACLs deny everything, and returns
+// their errors. It does not write to the caller's slices and maps.
+func (n *Network) dropInvalid() error {
+	var errs []error
+	badRemote := func(r Remote) bool {
+		return !r.Host.Is4() || slices.ContainsFunc(r.Addresses, func(a Address) bool { return !n.contains(a.IP) })
+	}
+	if k := slices.IndexFunc(n.Remote, badRemote); k >= 0 {
+		r := n.Remote[k]
+		errs = append(errs, fmt.Errorf("%w: %s: addresses of interface %s on host %s", ErrInvalid, n.ID, r.ID, r.Host))
+		n.Remote = slices.DeleteFunc(slices.Clone(n.Remote), badRemote)
 	}
 	seen := map[string]bool{}
+	subnets := make([]Subnet, 0, len(n.Subnets))
 	for _, s := range n.Subnets {
-		switch {
-		case !validID.MatchString(s.ID) || seen[s.ID]:
-			return fmt.Errorf("%w: %s: subnet id %q", ErrInvalid, n.ID, s.ID)
-		case !s.CIDR.Addr().Is4() || s.CIDR.Bits() > 30 || !n.contains(s.CIDR.Addr()):
-			return fmt.Errorf("%w: %s: subnet %s has block %s", ErrInvalid, n.ID, s.ID, s.CIDR)
+		if !validID.MatchString(s.ID) || seen[s.ID] {
+			errs = append(errs, fmt.Errorf("%w: %s: subnet id %q", ErrInvalid, n.ID, s.ID))
+			continue
+		}
+		if !s.CIDR.Addr().Is4() || s.CIDR.Bits() > 30 || !n.contains(s.CIDR.Addr()) {
+			errs = append(errs, fmt.Errorf("%w: %s: subnet %s has block %s", ErrInvalid, n.ID, s.ID, s.CIDR))
+			continue
 		}
 		if err := n.ACLs[s.ID].Validate(); err != nil {
-			return fmt.Errorf("%w: %s: ACL of %s: %w", ErrInvalid, n.ID, s.ID, err)
+			errs = append(errs, fmt.Errorf("%w: %s: ACL of %s: %w", ErrInvalid, n.ID, s.ID, err))
+			n.ACLs = maps.Clone(n.ACLs)
+			n.ACLs[s.ID] = ACL{}
 		}
-		seen[s.ID] = true
+		seen[s.ID], subnets = true, append(subnets, s)
 	}
-	return nil
+	n.Subnets = subnets
+	return errors.Join(errs...)
 }
 
 func (n *Network) contains(a netip.Addr) bool {
@@ -76,8 +93,11 @@ func (n *Network) checkInterface(i *Interface, subnets map[string]Subnet) error 
 			return fmt.Errorf("%w: %s: address %s is none of subnet %s for guests", ErrInvalid, i.ID, a.IP, s.CIDR)
 		}
 		for _, out := range []netip.Addr{a.Public, a.NAT} {
-			if out.IsValid() && n.contains(out) {
-				return fmt.Errorf("%w: %s: public address %s is inside of the network", ErrInvalid, i.ID, out)
+			if !out.IsValid() {
+				continue
+			}
+			if err := constraint.PublicAddress(out, n.CIDRs); err != nil {
+				return fmt.Errorf("%w: %s: %w", ErrInvalid, i.ID, err)
 			}
 		}
 	}

@@ -27,6 +27,7 @@ type hostNetwork struct {
 	on      map[string]bool
 	applied map[string]*appliedVPC
 	version uint64 // version of the cloud's network that was last applied; 0 after a failure
+	swept   bool   // the networks that an earlier process left have been removed
 
 	next struct {
 		sync.Mutex
@@ -58,7 +59,13 @@ type applyBatch struct {
 type appliedVPC struct {
 	desired network.DesiredVPC
 	network netfw.Network
+	// public lists the public addresses that the kernel may have for the VPC. After a failure, the other fields are empty
+	// and public also has the addresses from before the failure.
+	public map[netip.Addr]bool
 }
+
+// claimTimeout bounds a commit of claims, so that a store without a quorum does not hold up other changes for long.
+const claimTimeout = 5 * time.Second
 
 // gather is the minimum time between two applications of network changes, so that changes in quick succession are applied
 // together.
@@ -152,8 +159,13 @@ func (a *Agent) runBatch(ctx context.Context, t *applyBatch) error {
 		return nil
 	}
 	w.version = 0
-	desired := a.cfg.Network.DesiredOf(maps.Keys(w.on))
 	failed := applyError{}
+	claiming, cancel := context.WithTimeout(ctx, claimTimeout)
+	desired, err := a.cfg.Network.DesiredFor(claiming, a.cfg.Host, maps.Keys(w.on))
+	cancel()
+	if err != nil {
+		failed["claims"] = err
+	}
 	if err := a.applyCluster(ctx, &desired); err != nil {
 		failed["hosts"] = err
 	}
@@ -168,11 +180,11 @@ func (a *Agent) runBatch(ctx context.Context, t *applyBatch) error {
 		}
 		n := a.translate(d, old)
 		if err := a.net.Apply(ctx, n); err != nil {
-			delete(w.applied, id)
 			failed[id] = err
+			w.applied[id] = a.failedVPC(d, old)
 			continue
 		}
-		w.applied[id] = &appliedVPC{*d, n}
+		w.applied[id] = &appliedVPC{*d, n, publicAddresses(d)}
 	}
 	for id := range maps.Clone(w.applied) {
 		if present[id] {
@@ -189,11 +201,57 @@ func (a *Agent) runBatch(ctx context.Context, t *applyBatch) error {
 			}
 		}
 	}
+	if err := a.dropClaims(ctx); err != nil {
+		failed["claims"] = errors.Join(failed["claims"], err)
+	}
 	if len(failed) > 0 {
 		return failed
 	}
 	w.version = version
 	return nil
+}
+
+// publicAddresses returns the public addresses of a VPC's interfaces on this host.
+func publicAddresses(d *network.DesiredVPC) map[netip.Addr]bool {
+	all := map[netip.Addr]bool{}
+	for _, e := range d.Interfaces {
+		for _, ad := range e.Addresses {
+			if ad.Public.IsValid() {
+				all[ad.Public] = true
+			}
+		}
+	}
+	return all
+}
+
+// failedVPC returns the record of a VPC that could not be applied. The record makes the next batch apply the VPC again,
+// or remove it. The caller holds network.mu.
+func (a *Agent) failedVPC(d *network.DesiredVPC, old *appliedVPC) *appliedVPC {
+	public := publicAddresses(d)
+	if old != nil {
+		maps.Copy(public, old.public)
+	} else if !a.network.swept { // an earlier process may have given the VPC any address that this host claims
+		for _, addr := range a.cfg.Network.Claims(a.cfg.Host) {
+			public[addr] = true
+		}
+	}
+	return &appliedVPC{public: public}
+}
+
+// dropClaims tells the store which public addresses have left the kernel, so that they can get new owners. The caller
+// holds network.mu.
+func (a *Agent) dropClaims(ctx context.Context) error {
+	if !a.network.swept {
+		return nil
+	}
+	held := map[netip.Addr]bool{}
+	for _, v := range a.network.applied {
+		maps.Copy(held, v.public)
+	}
+	gone := slices.DeleteFunc(a.cfg.Network.Claims(a.cfg.Host), func(addr netip.Addr) bool { return held[addr] })
+	ctx, cancel := context.WithTimeout(ctx, claimTimeout)
+	defer cancel()
+	return a.cfg.Network.DropClaims(ctx, a.cfg.Host, gone)
 }
 
 // prepareTaps adds the interfaces of an instance to the network and makes their tap devices, which the machine opens.
@@ -245,9 +303,7 @@ func (a *Agent) unplug(ctx context.Context, id string) error {
 // again.
 func (a *Agent) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network {
 	n := netfw.Network{ID: d.VPC.ID, Domain: a.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport, ACLs: map[string]netfw.ACL{}}
-	for _, c := range d.VPC.CIDRs {
-		n.CIDRs = append(n.CIDRs, c.CIDR)
-	}
+	n.CIDRs = d.VPC.Blocks()
 	internet := map[string]bool{}
 	for _, s := range d.Subnets {
 		n.Subnets = append(n.Subnets, netfw.Subnet{ID: s.Subnet.ID, CIDR: s.Subnet.CIDR})

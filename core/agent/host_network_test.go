@@ -44,15 +44,20 @@ func newPlan(tb testing.TB, host HostNetwork) *plan {
 		tb.Fatal(err)
 	}
 	tb.Cleanup(nets.Close)
-	a := &Agent{cfg: Config{Network: nets}, log: slog.New(slog.DiscardHandler), net: host, life: tb.Context()}
-	tb.Cleanup(a.work.Wait)
-	a.network.on, a.network.applied = map[string]bool{}, map[string]*appliedVPC{}
-	p := &plan{tb, a, store, nets, ""}
+	p := &plan{tb, newNetworkAgent(tb, nets, host), store, nets, ""}
 	p.must(nets.Ensure(tb.Context(), account))
 	g, err := nets.CreateGroup(tb.Context(), account, network.GroupSpec{Name: "g", Description: "g"})
 	p.must(err)
 	p.group = g.ID
 	return p
+}
+
+// newNetworkAgent returns an agent that only applies the network.
+func newNetworkAgent(tb testing.TB, nets *network.Service, host HostNetwork) *Agent {
+	a := &Agent{cfg: Config{Host: "host-1", Network: nets}, log: slog.New(slog.DiscardHandler), net: host, life: tb.Context()}
+	tb.Cleanup(a.work.Wait)
+	a.network.on, a.network.applied = map[string]bool{}, map[string]*appliedVPC{}
+	return a
 }
 
 func (p *plan) must(err error) {

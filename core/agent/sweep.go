@@ -117,7 +117,11 @@ func (a *Agent) sweep(ctx context.Context) error {
 func (a *Agent) sweepNetwork(ctx context.Context) ([]netfw.Leftover, error) {
 	a.network.mu.Lock()
 	defer a.network.mu.Unlock()
-	return a.net.Sweep(ctx)
+	left, err := a.net.Sweep(ctx)
+	if err == nil && !a.network.swept {
+		a.network.swept, a.network.version = true, 0 // the next batch drops the claims of the earlier process
+	}
+	return left, err
 }
 
 // keepImages removes cached images, except those in needed, which disks of this host use, and those of images that can be

@@ -35,6 +35,9 @@ const (
 // tendLost recovers the instances of a host whose lease has ended, and cancels the moves to it.
 func (s *Service) tendLost(ctx context.Context, h *HostUse) error {
 	all, err := s.assigned(ctx, h.ID)
+	if h.Removed { // a host that is only unreachable may still deliver its public addresses
+		err = errors.Join(err, s.cfg.Network.DropClaims(ctx, h.ID, s.cfg.Network.Claims(h.ID)))
+	}
 	for _, i := range all {
 		switch {
 		case i.Host != h.ID:

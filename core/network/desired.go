@@ -1,11 +1,11 @@
 package network
 
 import (
-	"iter"
 	"maps"
 	"net/netip"
 	"slices"
 
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -45,19 +45,6 @@ type DesiredGroup struct {
 	Members []netip.Addr // private addresses of all its interfaces, also of those on other hosts; sorted
 }
 
-// DesiredOf is like Desired, for all interfaces of the given instances.
-func (s *Service) DesiredOf(instances iter.Seq[string]) Desired {
-	var interfaces []string
-	s.mu.RLock()
-	for id := range instances {
-		for nic := range s.mu.state.ofInstance.ids(id) {
-			interfaces = append(interfaces, nic)
-		}
-	}
-	s.mu.RUnlock()
-	return s.Desired(interfaces)
-}
-
 // SameShape reports whether d and o have the same VPC, subnets and routes.
 func (d *DesiredVPC) SameShape(o *DesiredVPC) bool {
 	return d.VPC == o.VPC && d.DHCP == o.DHCP && slices.EqualFunc(d.Subnets, o.Subnets, func(a, b DesiredSubnet) bool {
@@ -72,10 +59,15 @@ func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 }
 
 // Desired returns the network that a host needs for the given interfaces. It ignores unknown ids and interfaces that are
-// not attached to an instance.
+// not attached to an instance. It claims no public addresses: a host calls [Service.DesiredFor].
 func (s *Service) Desired(interfaces []string) Desired {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	return s.desired(interfaces)
+}
+
+// desired is Desired for a caller that holds s.mu.
+func (s *Service) desired(interfaces []string) Desired {
 	st := s.mu.state
 	byVPC := map[string][]*Interface{}
 	for _, nic := range st.interfaces.pick(slices.Values(interfaces)) {
@@ -86,6 +78,11 @@ func (s *Service) Desired(interfaces []string) Desired {
 	d := Desired{Index: s.mu.applied}
 	for _, vpc := range st.vpcs.pick(maps.Keys(byVPC)) {
 		v := DesiredVPC{VPC: vpc, DHCP: st.dhcps.get(vpc.DHCPOptions), Interfaces: byVPC[vpc.ID]}
+		// Earlier versions accepted public addresses that hosts refuse. Such an address stays associated and has no effect.
+		blocks := vpc.Blocks()
+		for k, nic := range v.Interfaces {
+			v.Interfaces[k] = nic.withoutPublic(func(a netip.Addr) bool { return constraint.PublicAddress(a, blocks) != nil })
+		}
 		for _, sub := range st.subnets.pick(st.inVPC.subnets.ids(vpc.ID)) {
 			v.Subnets = append(v.Subnets, st.desiredSubnet(vpc, sub))
 		}

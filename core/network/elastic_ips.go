@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // ElasticIPs returns the Elastic IPs of an account.
@@ -20,14 +21,14 @@ func (s *Service) ElasticIPs(account string) []*ElasticIP {
 // AllocateAddress allocates a public address for an account.
 func (s *Service) AllocateAddress(ctx context.Context, account string, tagged tags.Set) (*ElasticIP, error) {
 	var e *ElasticIP
-	err := s.change(ctx, "network.AllocateAddress", account, func(tx *Tx) error {
+	err := s.changeAwaitingRelease(ctx, "network.AllocateAddress", account, func(tx *Tx) error {
 		st := tx.state()
 		if err := tx.quota(account, quotaElasticIPs, st.elasticIPs.byAccount.count(account), s.limit.ElasticIPs, LimitAddresses,
 			"The maximum number of addresses has been reached."); err != nil {
 			return err
 		}
 		e = &ElasticIP{Allocation: ids.New(ids.Allocation), Account: account, Created: tx.now}
-		a, err := tx.takePublic(e.Allocation)
+		a, err := tx.takePublic(e.Allocation, nil)
 		if err != nil {
 			return err
 		}
@@ -70,7 +71,7 @@ func (s *Service) ReleaseAddress(ctx context.Context, account, allocation string
 			return fail(AddressInUse, "Address %s is in use.", e.Public).On(allocation)
 		}
 		drop(tx, tx.state().elasticIPs, allocation)
-		drop(tx, tx.state().public, e.Public.String())
+		tx.releasePublic(e.Public)
 		tx.count(quotaOf(account, quotaElasticIPs), -1)
 		tx.untag(allocation)
 		return nil
@@ -108,6 +109,9 @@ func (s *Service) AssociateAddress(ctx context.Context, account string, spec Ass
 		}
 		if st.inVPC.gateways.count(nic.VPC) == 0 {
 			return fail(GatewayNotAttached, "Network %s is not attached to any internet gateway", nic.VPC).On(nic.VPC)
+		}
+		if constraint.PublicAddress(e.Public, peek(tx, st.vpcs, nic.VPC).Blocks()) != nil {
+			return invalid("Address %s cannot be associated, because it is within a CIDR block of network %s", e.Public, nic.VPC)
 		}
 		if e.Interface == nic.ID && e.Private == nic.Addresses[i].Private {
 			assoc = e.Association

@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 )
 
@@ -187,7 +186,7 @@ func (tx *Tx) takeAutoPublic(nic *Interface) error {
 	if !nic.AutoPublic || nic.Addresses[0].Public.IsValid() {
 		return nil
 	}
-	a, err := tx.takePublic(nic.ID)
+	a, err := tx.takePublic(nic.ID, peek(tx, tx.state().vpcs, nic.VPC).Blocks())
 	if err != nil {
 		return err
 	}
@@ -204,7 +203,7 @@ func (tx *Tx) dropPublic(nic *Interface, a *Address) {
 	case !a.Public.IsValid():
 		return
 	case a.Allocation == "":
-		drop(tx, st.public, a.Public.String())
+		tx.releasePublic(a.Public)
 	default:
 		if e := read(tx, st.elasticIPs, a.Allocation); e != nil {
 			c := *e
@@ -218,19 +217,6 @@ func (tx *Tx) dropPublic(nic *Interface, a *Address) {
 
 // mappedIn returns the name of the counter of public addresses in a VPC.
 func mappedIn(vpc string) string { return vpc + "/public" }
-
-// takePublic assigns a free public address to an interface or an allocation, whose id is holder.
-func (tx *Tx) takePublic(holder string) (netip.Addr, error) {
-	st := tx.state()
-	for _, p := range tx.s.conf.PublicPool {
-		a, ok := tx.s.public.pick(p, 1, 1, func(a netip.Addr) bool { return peek(tx, st.public, a.String()) != nil })
-		if ok {
-			create(tx, st.public, a.String(), &holderRecord{ID: holder})
-			return a, nil
-		}
-	}
-	return netip.Addr{}, &errs.E{Kind: errs.Unavailable, Reason: NoPublicAddress, Msg: "There are not enough free public addresses to satisfy the request."}
-}
 
 // ofInstance returns the interfaces of an instance, with the changes of this transaction.
 func (tx *Tx) ofInstance(instance string) []*Interface {

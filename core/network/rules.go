@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // The protocols that EC2 accepts by name.
@@ -89,7 +90,7 @@ func ports(protocol int, from, to *int) (int, int, error) {
 		switch {
 		case from == nil || to == nil:
 			return 0, 0, invalid("Invalid value 'Must specify both from and to ports with TCP/UDP.' for portRange.")
-		case *from < 0 || *to > 65535 || *from > *to:
+		case constraint.PortRange(*from, *to) != nil:
 			return 0, 0, invalid("Invalid TCP/UDP port range (%d:%d)", *from, *to)
 		}
 		return *from, *to, nil
@@ -100,7 +101,7 @@ func ports(protocol int, from, to *int) (int, int, error) {
 		switch {
 		case from == nil || to == nil:
 			return 0, 0, invalid("Invalid value 'Must specify both type and code with ICMP.' for portRange.")
-		case *from < Any || *from > 255 || *to < Any || *to > 255 || *from == Any && *to != Any:
+		case constraint.ICMP(*from, *to) != nil:
 			return 0, 0, invalid("ICMP type and code (%d:%d) are out of range", *from, *to)
 		}
 		return *from, *to, nil

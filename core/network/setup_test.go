@@ -149,7 +149,9 @@ func audit(t testing.TB, s *Service) {
 	for what, rows := range map[string]*table[holderRecord]{"private": st.private, "public": st.public, "name": st.names, "rule": st.rules} {
 		have := map[string]string{}
 		for id, r := range rows.rows {
-			have[id] = r.v.ID
+			if r.v.ID != "" || len(r.v.Hosts) == 0 { // a released address has a row while a host claims it
+				have[id] = r.v.ID
+			}
 		}
 		if !maps.Equal(have, holders[what]) {
 			t.Errorf("%s rows are\n%v\nwant\n%v", what, have, holders[what])

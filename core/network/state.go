@@ -40,6 +40,8 @@ type state struct {
 	withTable    index                            // route table -> subnets that are explicitly associated with it
 	withACL      index                            // ACL -> subnets
 	routedTo     index                            // interface -> route tables with a route to it
+	claims       index                            // host -> public addresses that it claims
+	released     map[string]bool                  // public addresses that have claims and no owner
 	attachments  map[string]string                // attachment -> its interface
 	associations map[string]string                // id of an association -> subnet, VPC or allocation
 	used         map[string]map[netip.Addr]string // subnet -> address -> interface
@@ -50,6 +52,7 @@ func newState() *state {
 		byTag: map[byte]anyTable{}, byKind: map[ids.Kind]anyTable{},
 		inSubnet: index{}, ofInstance: shortIndex{}, members: index{}, referrers: index{}, withDHCP: index{}, withTable: index{},
 		withACL: index{}, withVNI: index{}, routedTo: index{}, attachments: map[string]string{},
+		claims: index{}, released: map[string]bool{},
 		associations: map[string]string{}, used: map[string]map[netip.Addr]string{},
 	}
 	in := &st.inVPC
@@ -70,7 +73,7 @@ func newState() *state {
 		func(e *ElasticIP, _ string) { delete(st.associations, e.Association) })
 	st.defaults = newTable[defaultsRecord](st, "", tagDefaults, nil, nil, nil)
 	st.private = newTable[holderRecord](st, "", tagPrivate, nil, st.linkPrivate, st.unlinkPrivate)
-	st.public = newTable[holderRecord](st, "", tagPublic, nil, nil, nil)
+	st.public = newTable[holderRecord](st, "", tagPublic, nil, st.linkPublic, st.unlinkPublic)
 	st.names = newTable[holderRecord](st, "", tagName, nil, nil, nil)
 	st.rules = newTable[holderRecord](st, ids.SecurityGroupRule, tagRule, nil, nil, nil)
 	return st

@@ -197,7 +197,9 @@ type ElasticIP struct {
 
 // holderRecord is the id of the resource that an address or a name belongs to.
 type holderRecord struct {
-	ID string `msg:"i"`
+	ID string `msg:"i"` // empty for a public address that was released and is still claimed
+	// Hosts lists the hosts that claim a public address. See claims.go.
+	Hosts []string `msg:"h,omitempty"`
 }
 
 // defaultsRecord records that an account has had a default VPC. VPC is empty if it was deleted.

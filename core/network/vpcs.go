@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // VPCSpec holds the parameters of CreateVPC.
@@ -46,6 +47,15 @@ func checkVPCRange(p netip.Prefix) error {
 		return errs.New(errs.Invalid, VPCRange, "The CIDR '%s' is invalid.", p).On(p.String())
 	}
 	return nil
+}
+
+// Blocks returns the address ranges of the VPC, the primary one first.
+func (v *VPC) Blocks() []netip.Prefix {
+	blocks := make([]netip.Prefix, len(v.CIDRs))
+	for k, c := range v.CIDRs {
+		blocks[k] = c.CIDR
+	}
+	return blocks
 }
 
 // VPCs returns the VPCs of an account.
@@ -173,6 +183,9 @@ func (s *Service) AssociateCIDR(ctx context.Context, account, id string, cidr ne
 		if err := checkVPCRange(cidr); err != nil {
 			return err
 		}
+		if tx.mayCoverPublic(id, cidr) {
+			return errs.New(errs.Invalid, VPCRange, "The CIDR '%s' is restricted: it contains public addresses.", cidr).On(id)
+		}
 		for _, have := range vpc.CIDRs {
 			if have.CIDR.Overlaps(cidr) {
 				return errs.New(errs.Invalid, InvalidValue, "The CIDR '%s' overlaps with CIDR '%s' of the vpc '%s'.", cidr, have.CIDR, id)
@@ -187,6 +200,20 @@ func (s *Service) AssociateCIDR(ctx context.Context, account, id string, cidr ne
 		return nil
 	})
 	return assoc, err
+}
+
+// mayCoverPublic reports whether a new block of a VPC contains a public address that the VPC has, or that a concurrent
+// request could give it.
+func (tx *Tx) mayCoverPublic(vpc string, block netip.Prefix) bool {
+	st := tx.state()
+	for id := range st.inVPC.interfaces.ids(vpc) { // their addresses may come from an earlier pool
+		for _, a := range st.interfaces.get(id).Addresses {
+			if a.Public.IsValid() && constraint.PublicAddress(a.Public, []netip.Prefix{block}) != nil {
+				return true
+			}
+		}
+	}
+	return slices.ContainsFunc(tx.s.conf.PublicPool, block.Overlaps)
 }
 
 // DisassociateCIDR removes a range from a VPC. It fails for the primary range and for one that contains subnets.

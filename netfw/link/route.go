@@ -23,13 +23,14 @@ func ensureRoutes(h *netlink.Handle, index int, want []netlink.Route) error {
 		there[routeKey(r)] = true
 	}
 	wanted := map[string]bool{}
+	var errs []error // a route that cannot be added must not keep others from being removed
 	for _, r := range want {
 		wanted[routeKey(r)] = true
 		if there[routeKey(r)] {
 			continue
 		}
 		if err := h.RouteReplace(&r); err != nil {
-			return fmt.Errorf("route to %s: %w", r.Dst, err)
+			errs = append(errs, fmt.Errorf("route to %s: %w", r.Dst, err))
 		}
 	}
 	for _, r := range have {
@@ -37,10 +38,10 @@ func ensureRoutes(h *netlink.Handle, index int, want []netlink.Route) error {
 			continue
 		}
 		if err := h.RouteDel(&r); err != nil && !errors.Is(err, unix.ESRCH) {
-			return fmt.Errorf("remove route to %s: %w", r.Dst, err)
+			errs = append(errs, fmt.Errorf("remove route to %s: %w", r.Dst, err))
 		}
 	}
-	return nil
+	return errors.Join(errs...)
 }
 
 // routeKey returns a key that is equal for equal routes.

@@ -6,13 +6,15 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+
+	"github.com/aureole-cloud/aureole/netfw/constraint"
 )
 
 // ErrInvalid is wrapped by all errors for an invalid Firewall.
 var ErrInvalid = errors.New("invalid firewall")
 
 // Any means all protocols, all ICMP types or all ICMP codes.
-const Any = -1
+const Any = constraint.Any
 
 // Protocols whose rules have ports, or ICMP types and codes.
 const (
@@ -122,12 +124,12 @@ func (r Rule) Validate() error {
 	}
 	switch r.Protocol {
 	case TCP, UDP:
-		if r.From < 0 || r.To > 65535 || r.From > r.To {
-			return fmt.Errorf("%w: ports %d to %d", ErrInvalid, r.From, r.To)
+		if err := constraint.PortRange(r.From, r.To); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 	case ICMP, ICMPv6:
-		if r.From < Any || r.From > 255 || r.To < Any || r.To > 255 || r.From == Any && r.To != Any {
-			return fmt.Errorf("%w: ICMP type %d, code %d", ErrInvalid, r.From, r.To)
+		if err := constraint.ICMP(r.From, r.To); err != nil {
+			return fmt.Errorf("%w: %w", ErrInvalid, err)
 		}
 	}
 	return nil

@@ -57,9 +57,9 @@ func New(name string, ns int) *Table {
 	return &Table{name: name, ns: ns, buffer: defaultBuffer, limit: defaultLimit}
 }
 
-// Apply gives the firewall the state f. Invalid groups and taps, and those that the kernel refuses, keep their former
-// rules. Apply returns their errors, joined, and puts everything else in force. If it returns nil, the kernel has all of f
-// and nothing else.
+// Apply gives the firewall the state f. Groups and taps that are invalid, or that the kernel refuses, fail closed: they
+// lose their former rules and allow nothing. Apply returns their errors, joined, and puts everything else in force. If it
+// returns nil, the kernel has all of f and nothing else.
 func (t *Table) Apply(f Firewall) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -140,7 +140,7 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 			break
 		}
 		if had.round != t.mu.round {
-			p.changes = append(p.changes, change{"tap " + name, nil, func() { delete(t.mu.taps, name) }})
+			p.changes = append(p.changes, t.tapRemoval(name))
 		}
 	}
 	for id, had := range t.mu.groups {
@@ -178,10 +178,10 @@ func (t *Table) groupChanges(p *plan, want []Group) []error {
 		next := g.clone()
 		if err := g.validate(); err != nil {
 			errs = append(errs, err)
-			if had != nil || !validName(g.ID) {
+			if !validName(g.ID) {
 				continue
 			}
-			// Fail closed: an invalid new group gets no rules, so it allows nothing.
+			// Fail closed: an invalid group gets no rules, so it allows nothing.
 			next = Group{ID: g.ID}
 		}
 		if had == nil {
@@ -190,11 +190,22 @@ func (t *Table) groupChanges(p *plan, want []Group) []error {
 			}
 			fresh[g.ID] = true
 		}
-		u := compileGroup(next)
-		p.changes = append(p.changes, change{"group " + g.ID, &u, func() { t.mu.groups[next.ID] = &seen[Group]{next, t.mu.round} }})
+		p.changes = append(p.changes, t.groupChange(next))
+		p.onRefusal("group "+g.ID, func() change { return t.groupChange(Group{ID: next.ID}) })
 	}
 	p.fresh = fresh
 	return errs
+}
+
+// groupChange returns the change that gives a group the rules and members of g.
+func (t *Table) groupChange(g Group) change {
+	u := compileGroup(g)
+	return change{"group " + g.ID, &u, func() { t.mu.groups[g.ID] = &seen[Group]{g, t.mu.round} }}
+}
+
+// tapRemoval returns the change that deletes the rules of a tap. The guard then drops all packets of the tap.
+func (t *Table) tapRemoval(name string) change {
+	return change{"tap " + name, nil, func() { delete(t.mu.taps, name) }}
 }
 
 // tapChanges adds the changed taps to the plan, and marks all taps in want as wanted.
@@ -240,9 +251,13 @@ func (t *Table) tapChanges(p *plan, want []Tap) []error {
 		}
 		if err != nil {
 			errs = append(errs, err)
+			if t.mu.taps[tap.Name] != nil {
+				p.changes = append(p.changes, t.tapRemoval(tap.Name))
+			}
 			continue
 		}
 		fresh[tap.Name] = true
+		p.onRefusal("tap "+tap.Name, func() change { return t.tapRemoval(tap.Name) })
 		next := tap.clone()
 		u := compileTap(next, t.mu.numbers)
 		p.changes = append(p.changes, change{"tap " + tap.Name, &u, func() { t.mu.taps[next.Name] = &seen[Tap]{next, t.mu.round} }})
@@ -293,8 +308,18 @@ type plan struct {
 	changes []change
 	stale   *desiredObjects
 	fresh   map[string]bool // new groups
+	// fallbacks holds, by the key of a unit, the change that takes the unit's rights away.
+	fallbacks map[string]func() change
 
 	keptGroups, keptTaps int // numbers of applied groups and taps that are still wanted
+}
+
+// onRefusal sets the change to make if the kernel refuses the change of a unit.
+func (p *plan) onRefusal(key string, fallback func() change) {
+	if p.fallbacks == nil {
+		p.fallbacks = map[string]func() change{}
+	}
+	p.fallbacks[key] = fallback
 }
 
 // commit sends the plan to the kernel, in one transaction if it is not too large.
@@ -308,22 +333,24 @@ func (t *Table) commit(p *plan) error {
 	var errs []error
 	for chunk := range slices.Chunk(p.changes, t.limit) {
 		if err := t.transact(chunk); err != nil {
-			errs = append(errs, t.oneByOne(chunk, err)...)
+			errs = append(errs, t.oneByOne(p, chunk)...)
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // oneByOne sends the changes of a failed transaction in separate ones, so that only the faulty units fail.
-func (t *Table) oneByOne(chunk []change, err error) []error {
-	if len(chunk) == 1 {
-		return []error{fmt.Errorf("%s: %w", chunk[0].key, err)}
-	}
+func (t *Table) oneByOne(p *plan, chunk []change) []error {
 	var errs []error
-	for i := range chunk {
-		if err := t.transact(chunk[i : i+1]); err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", chunk[i].key, err))
+	for i, c := range chunk {
+		err := t.transact(chunk[i : i+1])
+		if err == nil {
+			continue
 		}
+		if fallback := p.fallbacks[c.key]; fallback != nil {
+			err = errors.Join(err, t.transact([]change{fallback()}))
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", c.key, err))
 	}
 	return errs
 }

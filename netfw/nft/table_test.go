@@ -213,8 +213,8 @@ func TestOneBadUnit(t *testing.T) {
 	if got := groupsOf("aut000002"); !slices.Equal(got, []string{"sg-all"}) {
 		t.Errorf("the good tap has %v", got)
 	}
-	if got := groupsOf("aut000001"); !slices.Equal(got, []string{"sg-all", "sg-1"}) {
-		t.Errorf("the bad tap has %v", got)
+	if got := groupsOf("aut000001"); len(got) > 0 || table.Has("aut000001") {
+		t.Errorf("the tap whose change the kernel refused is in the groups %v, want it to have lost all rules", got)
 	}
 	table.Forget()
 	mustApply(t, table, f)
