@@ -100,6 +100,8 @@ var layers = map[string][]string{
 	"hypervisor/tinyimage": {},
 
 	"integration": {"integration/...", "core/checksum", "core/sigv4"},
+
+	"integration/testutil": {},
 }
 
 // libraries lists the packages that may import certain libraries, by the prefix of the library's path. All others must not.
