@@ -64,7 +64,7 @@ var layers = map[string][]string{
 	"storage/syncmark":            {},
 	"storage/kv/local":            {"storage/compaction", "storage/keys", "storage/kv", "storage/kv/fsm", "storage/lookup", "storage/syncmark"},
 	"storage/kv/local/localtest":  {"storage/kv", "storage/kv/local"},
-	"storage/kv/kvtest":           {"storage/keys", "storage/kv"},
+	"storage/kv/kvtest":           {"integration/testutil", "storage/keys", "storage/kv"},
 	"storage/kv/replicated":       {"storage/kv", "storage/kv/fsm", "storage/kv/local", "storage/peer"},
 	"storage/kv/remote":           {"storage/kv", "storage/kv/replicated", "storage/peer"},
 	"storage/socket":              {},
@@ -102,6 +102,7 @@ var layers = map[string][]string{
 	"integration": {"integration/...", "core/checksum", "core/sigv4"},
 
 	"integration/testutil": {},
+	"integration/tier":     {},
 }
 
 // libraries lists the packages that may import certain libraries, by the prefix of the library's path. All others must not.

@@ -1,0 +1,51 @@
+package lint
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/integration/tier"
+)
+
+var (
+	goTestLine = regexp.MustCompile(`(?m)^\t\$\(GO\) test .*$`)
+	runFlag    = regexp.MustCompile(`-run '?([^' ]+)`)
+)
+
+// Targets finds tests that no target of the Makefile runs.
+func Targets(tests []tier.Test, makefile string) []Finding {
+	var found []Finding
+	tiers := tier.All()
+	for _, test := range tests {
+		i := slices.IndexFunc(tiers, func(t tier.Tier) bool { return t.Tag == test.Tag })
+		switch {
+		case i < 0:
+			found = append(found, Finding{test.File, test.Name + " belongs to no target; integration/tier lists the tags"})
+		case !runs(tiers[i], recipe(makefile, tiers[i].Target), test):
+			found = append(found, Finding{test.File, fmt.Sprintf("make %s does not run %s", tiers[i].Target, test.Name)})
+		}
+	}
+	return found
+}
+
+// recipe returns the commands of a target.
+func recipe(makefile, target string) string {
+	return regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(target) + `:.*\n(\t.*\n)*`).FindString(makefile)
+}
+
+// runs reports whether the recipe of a tier runs a test that has the tier's tag.
+func runs(t tier.Tier, recipe string, test tier.Test) bool {
+	if t.Steps != nil {
+		return strings.Contains(recipe, "$(RUNTESTS) "+t.Target+" ")
+	}
+	return slices.ContainsFunc(goTestLine.FindAllString(recipe, -1), func(line string) bool {
+		if m := runFlag.FindStringSubmatch(line); m != nil {
+			if ok, _ := regexp.MatchString(strings.ReplaceAll(m[1], "$$", "$"), test.Name); !ok {
+				return false
+			}
+		}
+		return strings.Contains(line, ","+t.Tag+" ") && slices.Contains(strings.Fields(line), "./"+test.Package)
+	})
+}

@@ -1,0 +1,97 @@
+// Package tier is the list of the test tiers: which make target runs which tests, and what the tests may need.
+//
+// A test belongs to a tier by the build tag of its file. The package guarantees that the command which runs the tiers
+// (integration/runtests) and the lint which looks for tests without a target use the same list. It needs the
+// repository's files, and imports no other package of the module.
+package tier
+
+import "strings"
+
+// Tier is a make target that runs tests.
+type Tier struct {
+	Target string
+	Tag    string // build tag of the tier's test files; "" if they have none
+	About  string // what the tier has and needs, for the summary of a run that leaves it out
+	Steps  []Step // what integration/runtests does; nil if the Makefile has the commands
+}
+
+// Step is a run of "go test", or of another command.
+type Step struct {
+	Command []string // the other command; the fields below are for "go test"
+
+	Packages   []string        // import paths relative to the module, or "..." for all
+	Except     []string        // packages to leave out
+	Only       func(Test) bool // selects tests; nil selects all
+	Tags       string
+	Race       bool // build the tests with the race detector
+	RaceServer bool // give the harness bin/aureole-race instead of bin/aureole
+	PerCore    int  // packages that run at the same time on each core; 0 means one
+	Timeout    string
+}
+
+// Responses is the directory in which the long tier collects the responses of S3, relative to the repository.
+const Responses = "bin/test/responses"
+
+// All returns the tiers.
+func All() []Tier {
+	all := []string{"..."}
+	// Emulated guests miss their deadlines beside the compiler and the race detector, so they get a step of their own.
+	guests := []string{"integration/hosts", "integration/ec2", "integration/cloudinit", "hypervisor/libvirt"}
+	goSDK := []string{"integration/clients", "integration/ec2api", "integration/iamapi", "integration/networks"}
+	kills := []string{"integration/backup", "integration/crash", "integration/linear"}
+	return []Tier{
+		{Target: "test", About: "all that needs only Go", Steps: []Step{
+			// Many tests wait for a disk or a server, so one package for each core would leave the cores idle.
+			{Packages: all, PerCore: 2, Timeout: "20m"},
+		}},
+		{Target: "test-race", About: "tests and a server under the race detector; needs a C compiler", Steps: []Step{
+			{Packages: all, Only: goroutinesMeet, Race: true, Timeout: "20m"},
+			{Packages: goSDK, Only: usesRaceServer, RaceServer: true, Timeout: "20m"},
+		}},
+		{Target: "test-system", Tag: "system", About: "networks, guests, clusters, real clients; needs root", Steps: []Step{
+			{Packages: all, Only: func(t Test) bool { return t.Tag == "system" }, Tags: "system", Timeout: "20m"},
+		}},
+		{Target: "test-long", Tag: "long", About: "fuzzing, all clients, kills, deaths, upgrade; needs root", Steps: []Step{
+			{Command: []string{"bash", ".ci/fuzz"}},
+			{Packages: all, Except: guests, Tags: "system,long", Race: true, Timeout: "55m"},
+			{Command: []string{"go", "run", "./integration/answers", "integration/clients/coverage.json", Responses}},
+			{Packages: append(goSDK, kills...), RaceServer: true, Timeout: "55m"},
+			{Packages: guests, Tags: "system,long", Race: true, Timeout: "55m"},
+		}},
+		{Target: "terraform", Tag: "terraform"},
+		{Target: "automation", Tag: "automation"},
+		{Target: "roles", Tag: "roles"},
+		{Target: "warm", Tag: "warm"},
+		{Target: "mirrors", Tag: "mirrors"},
+		{Target: "bench-disks", Tag: "diskspeed"},
+	}
+}
+
+// Tags returns the build tags of all tiers, as the value of go's flag -tags.
+func Tags() string {
+	var tags []string
+	for _, t := range All() {
+		if t.Tag != "" {
+			tags = append(tags, t.Tag)
+		}
+	}
+	return strings.Join(tags, ",")
+}
+
+// goroutinesMeet selects the tests that "make test-race" builds with the race detector. The detector makes a test up
+// to twelve times as expensive, so it gets the tests that start goroutines, and the packages that exist to
+// coordinate goroutines.
+func goroutinesMeet(t Test) bool {
+	if t.Tag != "" || strings.HasPrefix(t.Package, "integration/") {
+		return false
+	}
+	for _, prefix := range []string{"core/agent", "core/controller", "core/controlstore", "storage/peer"} {
+		if strings.HasPrefix(t.Package+"/", prefix+"/") {
+			return true
+		}
+	}
+	return t.StartsGoroutines
+}
+
+// usesRaceServer selects the tests that "make test-race" runs against a server with the race detector.
+func usesRaceServer(t Test) bool { return t.Tag == "" }
