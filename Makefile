@@ -1,4 +1,4 @@
-# The targets people use. Each works on a bare Debian machine with Go and git; "make test" installs the rest as root.
+# "make build" and "make test" need only Go. The targets that need more install it, as root on Debian.
 
 GO      ?= go
 BIN     := bin/aureole
@@ -10,6 +10,8 @@ LDFLAGS := -s -w -X $(INFO).version=$(VERSION) -X $(INFO).commit=$(COMMIT)
 
 # Arguments of the server in "make run", or of the benchmark: make run ARGS="--data /disk1 --data /disk2"
 ARGS     ?=
+# Further flags of go test in the four test tiers: make test TESTFLAGS=-count=1
+TESTFLAGS ?=
 # Seconds that each fuzz target runs.
 FUZZTIME ?= 5
 # How often "make kills" kills the server under each load.
@@ -17,8 +19,13 @@ KILLS    ?= 60
 # Servers that "make damage" starts on a damaged folder.
 DAMAGES  ?= 3000
 
+# Every go command gets the flags of "make build", so that all targets share the compiled packages.
+export CGO_ENABLED := 0
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+
 .DEFAULT_GOAL := build
-.PHONY: mirrors run cluster faults build test short damage terraform automation roles warm kills setup bench lint fuzz clean
+.PHONY: run cluster build build-race test test-race test-system test-long setup-system setup lint fuzz bench clean
+.PHONY: mirrors damage terraform automation roles warm kills faults
 
 # As root it also installs and starts what virtual machines need, and makes a machine image. AUREOLE_HYPERVISOR=off: S3 only.
 run: build ## build and serve, by default from ./data on 127.0.0.1:9000
@@ -29,60 +36,75 @@ cluster: build ## three simulated hosts on this machine, from ./data-cluster; as
 
 # One static binary: no C compiler is needed, and it runs on any Linux of the architecture.
 build: ## build bin/aureole
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/aureole
+	$(GO) build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/aureole
 
-setup: ## install a C compiler and the clients that the integration tests drive
+build-race: ## build bin/aureole-race, the server with the race detector
 	bash .ci/compiler
-	sh integration/setup.sh
+	CGO_ENABLED=1 $(GO) build -race -ldflags '$(LDFLAGS)' -o $(BIN)-race ./cmd/aureole
 
-test: setup ## everything: each fuzz target for some seconds, all tests with the race detector, then whether they saw what they claim
-	FUZZTIME=$(FUZZTIME) bash .ci/fuzz
-	answers=$$(mktemp -d) && trap 'rm -rf "$$answers"' EXIT && \
-	AUREOLE_TEST_ANSWERS=$$answers $(GO) test -race -timeout 55m ./... && \
-	$(GO) run ./integration/answers integration/clients/coverage.json $$answers
+# The test tiers. integration/tier lists what each one runs; CONTRIBUTING.md says where a new test belongs.
+RUNTESTS := $(GO) run ./integration/runtests
 
-short: ## the tests of the code alone, without other people's clients
-	$(GO) test -timeout 10m $$($(GO) list ./... | grep -v /integration/) ./integration/lint
+test: build ## go test ./...: all tests that need only Go
+	$(RUNTESTS) test $(TESTFLAGS)
 
-mirrors: ## mirrored volumes on three simulated hosts: snapshots, stale copies, takeovers, and kills during migrations
-	$(GO) test -tags mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
+test-race: build build-race ## concurrent tests, and the Go SDK against the server, under the race detector
+	$(RUNTESTS) test-race $(TESTFLAGS)
+
+test-system: build setup-system ## networks, guests, a cluster and the main clients; as root
+	$(RUNTESTS) test-system -count=1 $(TESTFLAGS)
+
+test-long: build build-race setup ## fuzzing, then all tests with the race detector and new seeds; as root, an hour
+	rm -rf bin/test/responses && mkdir -p bin/test/responses
+	AUREOLE_TEST_ANSWERS=$(CURDIR)/bin/test/responses FUZZTIME=$(FUZZTIME) $(RUNTESTS) test-long -count=1 $(TESTFLAGS)
+
+setup-system: ## install what "make test-system" needs
+	bash .ci/compiler
+	sh integration/setup.sh system
+
+setup: ## install what "make test-long" needs
+	bash .ci/compiler
+	sh integration/setup.sh long
+
+mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale copies, takeovers, and kills during migrations
+	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 
 .PHONY: deaths
-deaths: ## 100 deaths of simulated hosts under guests that write; see docs/hosts.md
-	$(GO) test -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s
-	$(GO) test -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 90 -hosts.lease 6s
-	$(GO) test -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
+deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs/hosts.md
+	$(GO) test -tags system,long -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 12 -hosts.lease 20s
+	$(GO) test -tags system,long -timeout 5h -v -run TestDeaths ./integration/hosts -hosts.disks -hosts.outages 4 -hosts.deaths 90 -hosts.lease 6s
+	$(GO) test -tags system,long -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
 	sh integration/hosts/mutants.sh
 
 damage: ## hurt the files of a store and of a data folder at thousands of places: nothing may be lost without a word
-	$(GO) test -timeout 2h -v -run 'TestDamage$$' ./storage/kv/local -damage.places 200
-	$(GO) test -timeout 4h -v -run 'TestDamagedFolder$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
+	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamage$$' ./storage/kv/local -damage.places 200
+	$(GO) test -tags system,long -timeout 4h -v -run 'TestDamagedFolder$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
 
 terraform: setup ## Terraform's provider of AWS against S3 and EC2, with real guests too; fetched from its registry, or from the mirror of TF_CLI_CONFIG_FILE
 	sh integration/provider.sh
-	$(GO) test -tags terraform -timeout 30m -run 'TestTerraform' -v ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
+	$(GO) test -tags system,long,terraform -timeout 30m -run 'TestTerraform' -v ./integration/clients ./integration/ec2api ./integration/ec2 ./integration/iamapi ./integration/jsonapi
 
 automation: setup ## Ansible's collection and Packer's builder for AWS against EC2, with real guests too
 	sh integration/setup.sh automation
-	$(GO) test -tags automation -timeout 30m -run 'TestAnsible|TestPacker' -v ./integration/ec2api ./integration/ec2
+	$(GO) test -tags system,long,automation -timeout 30m -run 'TestAnsible|TestPacker' -v ./integration/ec2api ./integration/ec2
 
 roles: setup ## the AWS CLI in a Debian guest, with the role of its instance; some minutes
-	$(GO) test -tags roles -timeout 40m -run 'TestInstanceRole$$' -v ./integration/cloudinit
+	$(GO) test -tags system,long,roles -timeout 40m -run 'TestInstanceRole$$' -v ./integration/cloudinit
 
 warm: setup ## launches of a warm image against cold ones, and a hundred copies at once; needs 10 GB of memory
-	$(GO) test -tags warm -timeout 40m -p 1 -run TestWarm -v ./integration/ec2 ./integration/cloudinit
+	$(GO) test -tags system,long,warm -timeout 40m -p 1 -run TestWarm -v ./integration/ec2 ./integration/cloudinit
 
-kills: setup ## kill -9 under load, KILLS times on one device and on three, with every answered write read back; "make test" does so 25 times
-	$(GO) test -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS)
-	$(GO) test -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS) -crash.devices=3
-	$(GO) test -timeout 2h -v ./integration/linear -linear.length=$(KILLS)s -linear.kills=$(KILLS)
-	$(GO) test -timeout 2h -run TestDiskKills -v ./integration/ec2 -disk.stages
+kills: setup ## kill -9 under load, KILLS times on one device and on three, with every answered write read back; "make test-long" does so 25 times
+	$(GO) test -tags system,long -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS)
+	$(GO) test -tags system,long -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS) -crash.devices=3
+	$(GO) test -tags system,long -timeout 2h -v ./integration/linear -linear.length=$(KILLS)s -linear.kills=$(KILLS)
+	$(GO) test -tags system,long -timeout 2h -run TestDiskKills -v ./integration/ec2 -disk.stages
 
 faults: setup ## the long fault runs of a cluster, and the mutants that the tests must catch; see docs/faults.md
-	$(GO) test -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500
-	$(GO) test -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.more -faults.power -faults.overlap \
+	$(GO) test -tags system,long -timeout 4h -v -run 'TestFaults|TestFailover' ./storage/kv/replicated -kv.seed 0 -faults.histories 240 -faults.kills 500
+	$(GO) test -tags system,long -timeout 12h -v -run TestFaults ./integration/cluster -faults.seed 0 -faults.more -faults.power -faults.overlap \
 		-faults.histories 60 -faults.rounds 28 -faults.reads 100 -faults.pause 1ms
-	$(GO) test -timeout 4h -v -run 'TestFailover|TestSync|TestUpgrade' ./integration/cluster \
+	$(GO) test -tags system,long -timeout 4h -v -run 'TestFailover|TestSync|TestUpgrade' ./integration/cluster \
 		-faults.kills 100 -sync.files 15000 -upgrade.from '$(abspath $(PREVIOUS))'
 	sh integration/cluster/mutants.sh
 
@@ -94,7 +116,7 @@ bench: build ## measure the server; BENCH_PEER=URL measures another one beside i
 
 .PHONY: bench-disks
 bench-disks: ## volumes against a raw file in a real guest, and the cost of snapshots; as root, after "make setup"
-	$(GO) test -tags diskspeed -count=1 -timeout 30m -run 'TestDiskSpeed|TestManyVolumes' -v ./integration/ec2 $(ARGS)
+	$(GO) test -tags system,long,diskspeed -count=1 -timeout 30m -run 'TestDiskSpeed|TestManyVolumes' -v ./integration/ec2 $(ARGS)
 
 lint: ## formatting, vet, staticcheck and the house rules
 	bash .ci/lint

@@ -1,3 +1,5 @@
+//go:build system
+
 package netfw_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build system
+
 package netfw_test
 
 import (
@@ -19,12 +21,13 @@ import (
 
 	"github.com/insomniacslk/dhcp/dhcpv4"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
 var (
 	kills    = flag.Int("kills", 8, "how often TestKilledAtAnyMoment kills the process")
-	killSeed = flag.Uint64("kill-seed", 1, "what TestKilledAtAnyMoment draws from; 0: by chance")
+	killSeed = flag.Uint64("kill-seed", 0, "what TestKilledAtAnyMoment draws from; 0 is the default of the tier")
 )
 
 // start starts this program in a role, with what it reads first.
@@ -87,11 +90,7 @@ func differ(have, want string) string {
 // before left. The next one finds its way: the kernel has exactly what it would have if the world had been made at once. All
 // the while packets of flows that every world allows pass, and none is missing.
 func TestKilledAtAnyMoment(t *testing.T) {
-	seed := *killSeed
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("-kill-seed=%d", seed)
+	seed := testutil.Seed(t, *killSeed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	ext := outside(t)
 	c := newCloud(t, killConfig())

@@ -19,6 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // user creates a user of an account, with a policy that has the given statements.
@@ -69,14 +70,19 @@ func (p party) replicate(src, dst string) error {
 	return err
 }
 
-// replicated writes a new object and returns its replication status. This is "PENDING" if the replication does not end
-// within two seconds.
+// replicated writes a new object and returns its replication status once the replication has ended.
 func (f *fixture) replicated(c *s3.Client, bucket, key string) types.ReplicationStatus {
+	f.t.Helper()
+	return f.replicatedWithin(testutil.Timeout, c, bucket, key)
+}
+
+// replicatedWithin is like replicated, but returns "PENDING" if the replication has not ended after the timeout.
+func (f *fixture) replicatedWithin(timeout time.Duration, c *s3.Client, bucket, key string) types.ReplicationStatus {
 	f.t.Helper()
 	ctx := context.Background()
 	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader("x"), Tagging: aws.String("k=v")})
 	must(f.t, err)
-	for deadline := time.Now().Add(2 * time.Second); ; time.Sleep(10 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: &key})
 		must(f.t, err)
 		if h.ReplicationStatus != "PENDING" || time.Now().After(deadline) {
@@ -251,7 +257,7 @@ func TestTargetsOfAccounts(t *testing.T) {
 	_, err = bob.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: aws.String("far"), Policy: aws.String(
 		`{"Statement":{"Effect":"Allow","Principal":"*","Action":["s3:ReplicateObject","s3:PutObject"],"Resource":"arn:aws:s3:::far/*"}}`)})
 	must(t, err)
-	if got := here.replicated(c, "mine", "later"); got != "PENDING" {
+	if got := here.replicatedWithin(2*time.Second, c, "mine", "later"); got != "PENDING" {
 		t.Errorf("to a deleted target: %s", got)
 	}
 	here.wantKeys(bob.Client, "far")

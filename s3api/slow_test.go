@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -62,24 +63,30 @@ func TestShutdownDrains(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	body := string(randomBytes(3, 300_000))
-	r := newRequest("PUT", "/bkt/late", body)
+	r := newRequest("PUT", "/bkt/late", body, "Expect: 100-continue")
 	r.sign(f.addr, testKeyID, testSecret)
 	wire := r.wire()
 	c := f.dial()
 	_, err := io.WriteString(c, wire[:len(wire)-1000])
 	must(t, err)
-	time.Sleep(50 * time.Millisecond)
+	for _, want := range []string{"HTTP/1.1 100 Continue\r\n", "\r\n"} { // the server has begun the request
+		if line, err := c.br.ReadString('\n'); line != want {
+			t.Fatalf("after the header the server sent %q (error %v), want %q", line, err, want)
+		}
+	}
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		defer cancel()
 		check(t, f.server.Shutdown(ctx))
 	})
-	time.Sleep(50 * time.Millisecond)
-	if nc, err := net.Dial("tcp", f.addr); err == nil {
-		nc.Close()
-		t.Error("a new connection was accepted during the shutdown")
-	}
+	testutil.Eventually(t, "new connections are refused during the shutdown", func() bool {
+		nc, err := net.Dial("tcp", f.addr)
+		if err == nil {
+			nc.Close()
+		}
+		return err != nil
+	})
 	_, err = io.WriteString(c, wire[len(wire)-1000:])
 	must(t, err)
 	if a := c.read("PUT"); a.status != 200 || !a.close {

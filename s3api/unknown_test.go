@@ -26,7 +26,6 @@ func TestBodiesOfTheUnknownHaveATime(t *testing.T) {
 			"--b\r\nContent-Disposition: form-data; name=\"x\"\r\n\r\n" + half,
 	} {
 		c := f.dial()
-		begin := time.Now()
 		_, err := io.WriteString(c, request)
 		must(t, err)
 		stop := make(chan struct{})
@@ -40,8 +39,8 @@ func TestBodiesOfTheUnknownHaveATime(t *testing.T) {
 				}
 			}
 		}()
-		if a := c.read("POST"); a.code() != "RequestTimeout" || time.Since(begin) > 20*time.Second {
-			t.Errorf("%s: %d %s after %v", what, a.status, a.code(), time.Since(begin))
+		if a := c.read("POST"); a.code() != "RequestTimeout" {
+			t.Errorf("a dripping %s got %d %s, want RequestTimeout", what, a.status, a.code())
 		}
 		close(stop)
 	}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/valyala/fasthttp"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // dialFrom connects from an address of this machine.
@@ -86,14 +88,20 @@ func TestSharedAddress(t *testing.T) {
 
 // What requests of unknown senders hold is divided in the same way, given back when they end, and has to come in time.
 func TestMemoryOfTheUnknown(t *testing.T) {
+	var holding atomic.Int32
 	s := startWith(t, httpd.Config{
 		Clients: httpd.NewClients(100, 1000, nil),
 		Handler: func(c *fiber.Ctx) error {
 			ctx := c.Context()
-			if !httpd.Hold(ctx, 200, 300*time.Millisecond) {
+			limit := time.Hour
+			if c.Path() == "/short" {
+				limit = 300 * time.Millisecond
+			}
+			if !httpd.Hold(ctx, 200, limit) {
 				ctx.SetStatusCode(503)
 				return nil
 			}
+			holding.Add(1)
 			if ctx.IsPost() { // somebody known after all
 				httpd.Release(ctx)
 			}
@@ -105,44 +113,44 @@ func TestMemoryOfTheUnknown(t *testing.T) {
 		},
 	}, nil)
 	// The first 8 KiB of a body are read with its header.
-	wait := func(method string) string {
-		return method + " / HTTP/1.1\r\nHost: a\r\nContent-Length: 10000\r\n\r\n" + strings.Repeat("x", 9000)
+	wait := func(target string) string {
+		return target + " HTTP/1.1\r\nHost: a\r\nContent-Length: 10000\r\n\r\n" + strings.Repeat("x", 9000)
 	}
 	rest := strings.Repeat("x", 1000)
 	var waiting []net.Conn
 	for range 2 {
 		c := dialFrom(t, s, "127.0.0.2")
-		fmt.Fprint(c, wait("PUT"))
+		fmt.Fprint(c, wait("PUT /"))
 		waiting = append(waiting, c)
 	}
-	for deadline := time.Now().Add(250 * time.Millisecond); ; time.Sleep(time.Millisecond) {
-		if got := status(t, dialFrom(t, s, "127.0.0.2"), wait("PUT")+rest); got == 503 {
-			break
-		} else if got != 200 || time.Now().After(deadline) {
-			t.Fatalf("beyond the share of an address: %d", got)
-		}
+	testutil.Eventually(t, "two requests hold memory", func() bool { return holding.Load() == 2 })
+	if got := status(t, dialFrom(t, s, "127.0.0.2"), wait("PUT /")+rest); got != 503 {
+		t.Fatalf("a request beyond the share of its address got %d, want 503", got)
 	}
-	if got := status(t, dialFrom(t, s, "127.0.0.3"), wait("PUT")+rest); got != 200 {
+	if got := status(t, dialFrom(t, s, "127.0.0.3"), wait("PUT /")+rest); got != 200 {
 		t.Errorf("another address: %d", got)
 	}
 	for _, c := range waiting {
-		if got := status(t, c, ""); got != fasthttp.StatusRequestTimeout {
+		if got := status(t, c, rest); got != 200 {
+			t.Errorf("a request that held memory got %d, want 200", got)
+		}
+		if got := status(t, c, wait("PUT /short")); got != fasthttp.StatusRequestTimeout {
 			t.Errorf("a body that does not come: %d", got)
 		}
 	}
 	c := dialFrom(t, s, "127.0.0.2")
-	for deadline := time.Now().Add(60 * time.Second); status(t, c, wait("PUT")+rest) == 503; time.Sleep(time.Millisecond) { // until they are closed
+	for deadline := time.Now().Add(60 * time.Second); status(t, c, wait("PUT /")+rest) == 503; time.Sleep(time.Millisecond) { // until they are closed
 		if time.Now().After(deadline) {
 			t.Fatal("memory is not given back")
 		}
 	}
 	for i := range 20 { // on one connection, each gives back what it held
-		if got := status(t, c, wait("PUT")+rest); got != 200 {
+		if got := status(t, c, wait("PUT /")+rest); got != 200 {
 			t.Fatalf("request %d: %d", i, got)
 		}
 	}
 	known := dialFrom(t, s, "127.0.0.2")
-	fmt.Fprint(known, wait("POST"))
+	fmt.Fprint(known, wait("POST /short"))
 	time.Sleep(400 * time.Millisecond)
 	if got := status(t, known, rest); got != 200 {
 		t.Errorf("the slow body of somebody known: %d", got)

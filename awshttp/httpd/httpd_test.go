@@ -185,9 +185,8 @@ func TestFaultsAreAnswered(t *testing.T) {
 func TestHeaderDripIsCut(t *testing.T) {
 	s := start(t, httpd.Limits{HeaderTimeout: 500 * time.Millisecond}, nil)
 	c := dial(t, s)
-	began := time.Now()
-	go func() {
-		for _, b := range []byte("GET / HTTP/1.1\r\nHost: a\r\nX-Slow: " + strings.Repeat("y", 3000)) {
+	go func() { // drips for longer than the deadline of the test's connection
+		for _, b := range []byte("GET / HTTP/1.1\r\nHost: a\r\nX-Slow: " + strings.Repeat("y", 6000)) {
 			if _, err := c.Write([]byte{b}); err != nil {
 				return
 			}
@@ -195,8 +194,8 @@ func TestHeaderDripIsCut(t *testing.T) {
 		}
 	}()
 	_, body := answer(t, bufio.NewReader(c))
-	if took := time.Since(began); took > 30*time.Second || body != fmt.Sprintf("fault %d", httpd.TimedOut) {
-		t.Errorf("got %q after %v", body, took)
+	if want := fmt.Sprintf("fault %d", httpd.TimedOut); body != want {
+		t.Errorf("a dripping header got %q, want %q", body, want)
 	}
 	_ = c.Close()
 	time.Sleep(30 * time.Millisecond) // the writer notices
@@ -225,7 +224,7 @@ func TestBodyDeadlineMovesWithProgress(t *testing.T) {
 		t.Errorf("slow but live: got %q after %v", body, took)
 	}
 	for first, want := range map[int]string{0: fmt.Sprint("fault ", httpd.TimedOut), 10_000: "broken body"} {
-		if body, took := send(first, 1, 50*time.Millisecond); !strings.HasPrefix(body, want) || took > 30*time.Second {
+		if body, took := send(first, 1, 50*time.Millisecond); !strings.HasPrefix(body, want) {
 			t.Errorf("trickle after %d bytes: got %q after %v", first, body, took)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestResponseIsOnePacket: a response that fits in a packet is sent as one, even if it is longer than the write buffer. And no
@@ -44,7 +45,7 @@ func TestResponseIsOnePacket(t *testing.T) {
 				defer conn.Close()
 				// Linux sends what it has held back after 200 ms, so the requests would take twice this time.
 				const requests = 100
-				_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
+				_ = conn.SetDeadline(time.Now().Add(testutil.Timeout))
 				in := bufio.NewReader(conn)
 				for range requests {
 					fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: a\r\n\r\n", c.method, target)

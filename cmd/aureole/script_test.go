@@ -32,13 +32,15 @@ func TestMain(m *testing.M) {
 }
 
 // TestScripts runs the sessions in testdata: the program as people use it, from the command line.
-func TestScripts(t *testing.T) {
+func TestScripts(t *testing.T) { runScripts(t, "testdata") }
+
+func runScripts(t *testing.T, dir string) {
 	files, err := filepath.Abs("testdata")
 	if err != nil {
 		t.Fatal(err)
 	}
 	testscript.Run(t, testscript.Params{
-		Dir: "testdata",
+		Dir: dir,
 		Setup: func(e *testscript.Env) error {
 			// Whatever the machine sets must not reach the program.
 			e.Setenv("AUREOLE_LISTEN", "127.0.0.1:0")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -20,9 +21,12 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
+
+var chainSeed = flag.Uint64("chunk.seed", 0, "seed of TestChain; 0 is the default of the tier")
 
 var errKilled = errors.New("killed")
 
@@ -127,8 +131,7 @@ func store(ctx context.Context, s *chunk.Store, id, parent string, k chunk.Key, 
 // Twenty maps in a chain are deleted in random order, with kills anywhere. No block is lost, and no chunk or row is left over.
 func TestChain(t *testing.T) {
 	s, w := open(t)
-	ctx, k, seed := t.Context(), chunk.Plain("owner"), rand.Uint64()
-	t.Log("seed", seed)
+	ctx, k, seed := t.Context(), chunk.Plain("owner"), testutil.Seed(t, *chainSeed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	want, now, parent := map[string]disk{}, disk{}, ""
 	for n := range 20 {

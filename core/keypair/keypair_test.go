@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"math/big"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -42,14 +41,6 @@ func TestCreate(t *testing.T) {
 		signer, err := ssh.ParsePrivateKey([]byte(private))
 		if err != nil {
 			t.Fatalf("%s: %v", kind, err)
-		}
-		// Written to a file as it comes, it is what OpenSSH takes.
-		file := filepath.Join(t.TempDir(), "key")
-		if err := os.WriteFile(file, []byte(private), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if out, err := exec.Command("ssh-keygen", "-y", "-P", "", "-f", file).CombinedOutput(); err != nil || !strings.HasPrefix(p.PublicKey, strings.TrimSpace(string(out))[:60]) {
-			t.Errorf("%s: ssh-keygen: %v: %s", kind, err, out)
 		}
 		public, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(p.PublicKey))
 		if err != nil || string(public.Marshal()) != string(signer.PublicKey().Marshal()) || comment != kind+" key" {

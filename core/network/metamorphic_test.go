@@ -15,10 +15,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-var rounds = flag.Int("network.rounds", 6, "rounds of the metamorphic test")
+var (
+	rounds    = flag.Int("network.rounds", 6, "rounds of the metamorphic test")
+	firstSeed = flag.Uint64("network.seed", 0, "seed of the metamorphic test; 0 is the default of the tier")
+)
 
 // TestMetamorphic lets several clients of two services do whatever comes to mind, in one account, and audits the rows after
 // each round: every address belongs to whoever says so, every counter is what it counts, nothing names what is gone. What
@@ -28,8 +32,7 @@ func TestMetamorphic(t *testing.T) {
 	c.Limits.GroupsPerVPC, c.Limits.Interfaces, c.Limits.RulesPerGroup, c.Limits.VPCs = 12, 30, 8, 3
 	c.PublicPool = []netip.Prefix{netip.MustParsePrefix("100.65.0.0/28")}
 	a, b := openWith(t, c), openWith(t, c)
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
+	seed := testutil.Seed(t, *firstSeed)
 	done := map[string]int{}
 	for round := range *rounds {
 		var wg sync.WaitGroup

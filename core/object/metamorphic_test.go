@@ -16,12 +16,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
 	seeds = flag.Int("seeds", 4, "random programs of the metamorphic test")
 	steps = flag.Int("steps", 350, "operations of each program")
-	seed1 = flag.Uint64("seed", 1, "first seed")
+	seed1 = flag.Uint64("seed", 0, "first seed; 0 is the default of the tier")
 )
 
 const (
@@ -32,8 +33,9 @@ const (
 
 // TestMetamorphic runs random operations on the service and on the model. Their results must be equal.
 func TestMetamorphic(t *testing.T) {
+	first := testutil.Seed(t, *seed1)
 	for i := range *seeds {
-		seed := *seed1 + uint64(i)
+		seed := first + uint64(i)
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			p := &program{t: t, seed: seed, m: newModel(), r: rand.New(rand.NewPCG(seed, 7)), fs: vfs.NewMem()}
 			p.open()

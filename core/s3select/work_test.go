@@ -8,7 +8,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"time"
 )
 
 func tryLike(t *testing.T, source, s string) (is bool, steps int) {
@@ -130,7 +129,6 @@ func TestQueriesCanBeStopped(t *testing.T) {
 		"comments":      {"select 1 from S3Object", "#abc\n"},
 		"a long record": {"select 1 from S3Object where _1 like '%" + strings.Repeat("a", 1000) + "_b%'", strings.Repeat("a", MaxRecord-10) + "\n"},
 	} {
-		start := time.Now()
 		calls := 0
 		_, err := runAll(t, tc.sql, csv, &endless{data: []byte(tc.data)}, func() error {
 			if calls++; calls == 3 {
@@ -138,8 +136,8 @@ func TestQueriesCanBeStopped(t *testing.T) {
 			}
 			return nil
 		})
-		if !errors.Is(err, stopped) || time.Since(start) > 20*time.Second {
-			t.Errorf("%s: %v after %v", name, err, time.Since(start))
+		if !errors.Is(err, stopped) {
+			t.Errorf("%s: a query of endless input ended with %v, want %v", name, err, stopped)
 		}
 	}
 }

@@ -1,3 +1,5 @@
+//go:build system
+
 package libvirt_test
 
 import (
@@ -20,9 +22,11 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/hypertest"
 	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
 	"github.com/aureole-cloud/aureole/hypervisor/tinyimage"
+	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Tests of drivers need libvirtd, qemu and root; "make setup" sees to the former.
+// Tests of drivers need libvirtd, qemu and root; "make setup-system" sees to the former.
 
 func open(t *testing.T, uri, owner string) hypervisor.Driver {
 	t.Helper()
@@ -31,18 +35,18 @@ func open(t *testing.T, uri, owner string) hypervisor.Driver {
 	defer cancel()
 	d, err := libvirt.Open(ctx, libvirt.Config{URI: uri, Owner: owner, Log: log})
 	if err != nil {
-		t.Fatalf("%v\nThe tests need libvirtd: run \"make setup\" as root.", err)
+		t.Fatalf("%v\nThe tests need libvirtd: run \"make setup-system\" as root.", err)
 	}
 	return d
 }
 
 // tiny builds the image once, beside the clients that other tests use.
 var tiny = sync.OnceValues(func() (*tinyimage.Image, error) {
-	dir := os.Getenv("AUREOLE_TEST_CACHE")
-	if dir == "" {
-		dir = "../../.cache" // that of setup.sh
+	dir, err := testutil.Cache()
+	if err != nil {
+		return nil, err
 	}
-	return tinyimage.Build(context.Background(), tinyimage.Config{Dir: filepath.Join(dir, "tinyimage")})
+	return tinyimage.Build(context.Background(), tinyimage.Config{Dir: filepath.Join(dir, "tiny")})
 })
 
 func spec(name, dir string) *hypervisor.Spec {
@@ -78,7 +82,7 @@ func TestDriverQEMU(t *testing.T) {
 			}
 			s := spec(name, dir)
 			// In a place that the emulator's user reaches, whatever the cache's is.
-			s.Boot.Cmdline = img.Cmdline
+			s.Boot.Cmdline = img.Cmdline + " " + harness.QuickBoot
 			for to, from := range map[*string]string{&s.Boot.Kernel: img.Kernel, &s.Boot.Initrd: img.Initrd} {
 				b, err := os.ReadFile(from)
 				if err != nil {

@@ -1,3 +1,5 @@
+//go:build system
+
 package tinyimage_test
 
 import (
@@ -6,16 +8,14 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/hypervisor/tinyimage"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestBuild makes the image, or takes that of an earlier run, and looks at what every reader of it expects. That it boots is
 // shown by the tests of the libvirt driver and of the whole system.
 func TestBuild(t *testing.T) {
 	t.Parallel()
-	dir := "../../.cache/tinyimage"
-	if d := os.Getenv("AUREOLE_TEST_CACHE"); d != "" {
-		dir = d + "/tinyimage"
-	}
+	dir := testutil.MustGet(testutil.Cache())(t) + "/tiny"
 	img, err := tinyimage.Build(t.Context(), tinyimage.Config{Dir: dir})
 	if err != nil {
 		t.Fatal(err)

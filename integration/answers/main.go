@@ -2,7 +2,7 @@
 //
 // It reads the claims, coverage.json of integration/clients, and the folder that AUREOLE_TEST_ANSWERS named during the tests. Each
 // operation has to have succeeded, have been denied and have answered each of its documented errors in the test that is declared for it.
-// "make test" runs it last. It knows nothing of what the tests do with the answers: TestCoverage looks whether they name them.
+// "make test-long" runs it. It knows nothing of what the tests do with the answers: TestCoverage looks whether they name them.
 package main
 
 import (

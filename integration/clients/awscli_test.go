@@ -1,3 +1,5 @@
+//go:build system
+
 package clients
 
 import (
@@ -26,7 +28,7 @@ func sourceTree(t *testing.T) string {
 }
 
 func TestAWSCLI(t *testing.T) {
-	for _, tool := range []string{"aws1", "aws2"} {
+	for _, tool := range harness.AWSCLIs() {
 		t.Run(tool, func(t *testing.T) {
 			overBoth(t, func(t *testing.T, s *harness.Server) { awsCLI(t, s, harness.Tool(t, tool), tool == "aws1") })
 		})

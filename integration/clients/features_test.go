@@ -1,3 +1,5 @@
+//go:build long
+
 package clients
 
 import (
@@ -6,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestFeatures goes through features.json, and through refusals.json where most has to be refused, with boto3 and with the SDK for JavaScript, both current. Their operations and fields have
@@ -22,7 +25,7 @@ func TestFeatures(t *testing.T) {
 	}
 	const access, secret = "AKIASTRANGER00000001", "stranger/secret+key0123456789abcdefABCDE"
 	must[string](t)(s.CLI("admin", "user", "create", "stranger", "--access-key", access, "--secret-key", secret))
-	cache, err := harness.Cache()
+	cache, err := testutil.Cache()
 	if err != nil {
 		t.Fatal(err)
 	}

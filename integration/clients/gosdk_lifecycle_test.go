@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestLifecycleRuns lets days of two seconds pass over buckets with and without versions, with a crash on the first of them, and looks
@@ -99,7 +100,7 @@ func TestLifecycleRuns(t *testing.T) {
 			"tag/yes 10 noncurrent", "tag/yes marker"},
 	} {
 		got := state(b)
-		for deadline := time.Now().Add(40 * time.Second); !slices.Equal(got, want) && time.Now().Before(deadline); got = state(b) {
+		for deadline := time.Now().Add(testutil.Timeout); !slices.Equal(got, want) && time.Now().Before(deadline); got = state(b) {
 			time.Sleep(200 * time.Millisecond)
 		}
 		time.Sleep(2 * time.Second) // another day changes nothing

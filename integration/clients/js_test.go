@@ -1,3 +1,5 @@
+//go:build long
+
 package clients
 
 import (
@@ -5,10 +7,11 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestJavaScriptSDK(t *testing.T) {
-	cache, err := harness.Cache()
+	cache, err := testutil.Cache()
 	if err != nil {
 		t.Fatal(err)
 	}

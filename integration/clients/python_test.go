@@ -1,3 +1,5 @@
+//go:build system
+
 package clients
 
 import (
@@ -45,10 +47,4 @@ func TestBoto3(t *testing.T) {
 			Env:  s.AWSEnv(),
 		})
 	})
-}
-
-// TestDataEngines drives the clients under data engines, written in C++ and Rust.
-func TestDataEngines(t *testing.T) {
-	s := harness.ForClients(t, false)
-	runCases(t, harness.Command{Path: harness.Tool(t, "python"), Args: []string{"python/engines.py"}, Env: s.AWSEnv()})
 }

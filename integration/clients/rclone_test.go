@@ -1,3 +1,5 @@
+//go:build system
+
 package clients
 
 import (
@@ -11,6 +13,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // rcloneOf returns how to run an rclone on the remote "au:" of a provider. Nothing is switched off for us as for lesser servers.
@@ -32,10 +35,10 @@ func rcloneOf(t *testing.T, s *harness.Server, tool, provider string) (try func(
 	}
 }
 
-// TestRclone keeps trees with the rclone of Debian, of 2022, and with the current one.
+// TestRclone keeps trees with a current rclone, and in the long tier also with Debian's, of 2022.
 func TestRclone(t *testing.T) {
-	for _, r := range []struct{ tool, provider string }{{"rclone", "Other"}, {"rclone-s3", "Other"}} {
-		t.Run(r.tool, func(t *testing.T) { rcloneTrees(t, r.tool, r.provider) })
+	for _, tool := range testutil.Size([]string{"rclone"}, []string{"rclone", "rclone-debian"}) {
+		t.Run(tool, func(t *testing.T) { rcloneTrees(t, tool, "Other") })
 	}
 }
 
@@ -93,7 +96,7 @@ func rcloneTrees(t *testing.T, tool, provider string) {
 // strictest; for that it wants TLS.
 func TestRcloneInfo(t *testing.T) {
 	s := harness.ForClients(t, true)
-	_, rclone := rcloneOf(t, s, "rclone-s3", "AWS")
+	_, rclone := rcloneOf(t, s, "rclone", "AWS")
 	remote := "au:" + bucketName(t)
 	rclone("mkdir", remote)
 	report := filepath.Join(t.TempDir(), "info.json")
@@ -126,7 +129,7 @@ func TestRcloneInfo(t *testing.T) {
 // TestRcloneVersions goes back in time by the bucket's versions.
 func TestRcloneVersions(t *testing.T) {
 	s := harness.ForClients(t, true)
-	try, rclone := rcloneOf(t, s, "rclone-s3", "AWS")
+	try, rclone := rcloneOf(t, s, "rclone", "AWS")
 	remote, dir := "au:"+bucketName(t), t.TempDir()
 	src := filepath.Join(dir, "src")
 	write := func(name, text string) {

@@ -1,3 +1,5 @@
+//go:build long
+
 package cloudinit
 
 import (
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // packages of the guest, besides what every Debian has. The kernel is not among them: the guest boots that of the tiny
@@ -37,7 +40,7 @@ const (
 func debianDisk(t *testing.T, name, packages string) string {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
 	defer cancel()
-	cache, err := harness.Cache()
+	cache, err := testutil.Cache()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +54,7 @@ func debianDisk(t *testing.T, name, packages string) string {
 // startWithDebian starts a server that has an image of a disk. It also returns the id of the image and a function that runs the
 // AWS CLI.
 func startWithDebian(t *testing.T, disk string, flags ...string) (*harness.Server, string, func(service string, args ...string) string) {
-	cache, err := harness.Cache()
+	cache, err := testutil.Cache()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +75,7 @@ func startWithDebian(t *testing.T, disk string, flags ...string) (*harness.Serve
 	}
 	tiny := filepath.Join(cache, "tinyimage", strings.TrimPrefix(aws("ec2", "describe-images", "--query", "Images[0].Name"), "aureole-"))
 	out, err := s.CLI("image", "import", disk, "--name", "debian", "--kernel", filepath.Join(tiny, "vmlinuz"), "--initrd", filepath.Join(tiny, "initrd"),
-		"--cmdline", "console=ttyS0 quiet no_timer_check maxcpus=1 net.ifnames=0")
+		"--cmdline", "console=ttyS0 quiet no_timer_check maxcpus=1 net.ifnames=0 "+harness.QuickBoot)
 	if err != nil {
 		t.Fatal(err)
 	}

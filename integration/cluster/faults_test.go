@@ -1,7 +1,8 @@
+//go:build long
+
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -24,10 +26,9 @@ var (
 	overlap   = flag.Bool("faults.overlap", false, "let the network or the clocks fail before, during and after each other fault")
 	only      = flag.String("faults.only", "", "pattern of the kinds of faults that the rounds have")
 	reads     = flag.Int("faults.reads", 0, "further reads of a client before each request")
-	seed      = flag.Uint64("faults.seed", 1, "seed for the order, the victims and the lengths of faults; 0 takes the time")
+	seed      = flag.Uint64("faults.seed", 0, "seed for the order, the victims and the lengths of faults; 0 draws one")
 	pause     = flag.Duration("faults.pause", 20*time.Millisecond, "pause of a client between two requests")
-	previous  = flag.String("upgrade.from", "", "binary of the version with which TestUpgrade begins; this one if empty")
-	kills     = flag.Int("faults.kills", 1, "members that TestFailover kills")
+	previous  = flag.String("upgrade.from", "", "binary of the version with which TestUpgrade begins; if empty, what setup.sh has built")
 )
 
 // A fault strikes all[0], or all. It calls last while it lasts.
@@ -160,7 +161,7 @@ func TestFaults(t *testing.T) {
 		useShiftedClocks(t)
 		t.Setenv("AUREOLE_HYPERVISOR", "test")
 	}
-	first := cmp.Or(*seed, uint64(time.Now().Unix()))
+	first := testutil.Seed(t, *seed)
 	for seed := first; seed < first+uint64(*histories); seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			t.Parallel()
@@ -217,37 +218,15 @@ func runHistory(t *testing.T, n *nemesis) {
 	}
 }
 
-// TestFailover kills the leader of the control shard, which every request needs, and of a third of the others. It logs how
-// long the next read and the next write take.
-func TestFailover(t *testing.T) {
-	a, b, c := three(t)
-	a.fill(0, 1)
-	var reads, writes []time.Duration
-	for range *kills {
-		_, err := b.ClusterWhen(patience, func(s harness.Cluster) bool { return s.Members[0].Coordinator })
-		must(t, err)
-		time.Sleep(200*time.Millisecond + rand.N(200*time.Millisecond))
-		a.Kill()
-		killed := time.Now()
-		var reading sync.WaitGroup
-		reading.Go(func() { b.check(1); reads = append(reads, time.Since(killed)) })
-		c.fill(2, 3)
-		writes = append(writes, time.Since(killed))
-		reading.Wait()
-		must(t, a.Start())
-	}
-	for name, took := range map[string][]time.Duration{"reads": reads, "writes": writes} {
-		slices.Sort(took)
-		t.Logf("%s after %d kills: median %v, p99 %v, longest %v", name, *kills, took[*kills/2], took[(*kills-1)*99/100], took[*kills-1])
-	}
-}
-
 // TestUpgrade restarts one member after the other with this version, and then one with the version before, under clients on
 // the other two. So each pair of versions has to elect leaders and to commit.
 func TestUpgrade(t *testing.T) {
 	const binary = "AUREOLE_TEST_BINARY"
 	this := os.Getenv(binary)
-	before := cmp.Or(*previous, this)
+	before := *previous
+	if before == "" {
+		before = harness.Tool(t, "aureole-previous")
+	}
 	t.Setenv(binary, before)
 	a, b, c := three(t)
 	h, all := newHistory(t, a), []*member{a, b, c}

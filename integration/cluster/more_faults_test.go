@@ -1,9 +1,10 @@
+//go:build long
+
 package cluster
 
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"encoding/xml"
 	"flag"
 	"fmt"
@@ -32,14 +33,6 @@ func useShiftedClocks(t *testing.T) {
 	sh(t, `cd "$1"; echo "{\"Replace\": {${TEST_MUTANT:+$TEST_MUTANT,} \"cmd/aureole/clock.go\": \"$2/clock.go\"}}" >"$2/overlay.json"
 		CGO_ENABLED=0 go build -trimpath -overlay "$2/overlay.json" -ldflags '-s -checklinkname=0' -o "$2/aureole" ./cmd/aureole`, root, dir)
 	t.Setenv("AUREOLE_TEST_BINARY", dir+"/aureole")
-}
-
-// setClocks writes m.clocks to the file that the server has mapped.
-func (m *member) setClocks() {
-	f, err := os.OpenFile(m.opts.Dir+"/clock", os.O_WRONLY|os.O_CREATE, 0o600)
-	must(m.t, err)
-	defer f.Close()
-	must(m.t, binary.Write(f, binary.NativeEndian, m.clocks))
 }
 
 // jumpClocks sets the clocks as far apart as signatures allow. They stay so.

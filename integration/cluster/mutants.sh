@@ -12,7 +12,7 @@ mutant() { # name, file, sed script, package, tests, further flags
 	export TEST_MUTANT="\"$PWD/$2\": \"$tmp/mutant.go\"" # for tests that build a server of their own
 	echo "{\"Replace\": {$TEST_MUTANT}}" >"$tmp/overlay.json"
 	[ "$4" != integration/cluster ] || CGO_ENABLED=0 go build -trimpath -overlay "$tmp/overlay.json" -o "$tmp/aureole" ./cmd/aureole
-	AUREOLE_TEST_BINARY=$tmp/aureole go test -overlay "$tmp/overlay.json" -vet off -count 1 -failfast "./$4" -run "$5" ${6:-} >"$tmp/log" 2>&1 || true
+	AUREOLE_TEST_BINARY=$tmp/aureole go test -tags system,long -overlay "$tmp/overlay.json" -vet off -count 1 -failfast "./$4" -run "$5" ${6:-} >"$tmp/log" 2>&1 || true
 	if grep -q '^--- FAIL' "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; tail -n 5 "$tmp/log"; missed=1; fi
 }
 

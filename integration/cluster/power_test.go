@@ -1,26 +1,14 @@
+//go:build long
+
 package cluster
 
 import (
-	"flag"
 	"os"
 	"syscall"
 	"testing"
 
 	"golang.org/x/sys/unix"
 )
-
-var power = flag.Bool("faults.power", false, "give members ext4 on loop devices, and add power cuts to TestFaults")
-
-// format puts ext4 over the member's tmpfs, which holds its image.
-func (m *member) format() {
-	sh(m.t, `mkfs.ext4 -q -m 0 -N 4096 -J size=16 -E lazy_journal_init "$1/image" 4g`, m.disk)
-	m.mount()
-}
-
-// mount mounts the image so that nothing but a sync commits the journal.
-func (m *member) mount() {
-	sh(m.t, `mount -t ext4 -o loop,commit=600,noauto_da_alloc "$1/image" "$1"; rm -rf "$1/lost+found"`, m.disk)
-}
 
 // cutPower ends members at one moment, and drops all that they have not synced.
 func cutPower(t *testing.T, members []*member) {

@@ -1,6 +1,10 @@
+//go:build system
+
 package cluster
 
 import (
+	"encoding/binary"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -216,4 +220,25 @@ func (m *member) check(to int) {
 			m.t.Fatalf("object %d differs through %s", n, m.name)
 		}
 	}
+}
+
+// setClocks writes m.clocks to the file that the server has mapped.
+func (m *member) setClocks() {
+	f, err := os.OpenFile(m.opts.Dir+"/clock", os.O_WRONLY|os.O_CREATE, 0o600)
+	must(m.t, err)
+	defer f.Close()
+	must(m.t, binary.Write(f, binary.NativeEndian, m.clocks))
+}
+
+var power = flag.Bool("faults.power", false, "give members ext4 on loop devices, and add power cuts to TestFaults")
+
+// format puts ext4 over the member's tmpfs, which holds its image.
+func (m *member) format() {
+	sh(m.t, `mkfs.ext4 -q -m 0 -N 4096 -J size=16 -E lazy_journal_init "$1/image" 4g`, m.disk)
+	m.mount()
+}
+
+// mount mounts the image so that nothing but a sync commits the journal.
+func (m *member) mount() {
+	sh(m.t, `mount -t ext4 -o loop,commit=600,noauto_da_alloc "$1/image" "$1"; rm -rf "$1/lost+found"`, m.disk)
 }

@@ -13,27 +13,21 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
 var (
-	rounds  = flag.Int("crash.rounds", 25, "how many times the server is killed")
+	rounds  = flag.Int("crash.rounds", testutil.Size(4, 25), "how many times the server is killed")
 	devices = flag.Int("crash.devices", 1, "data folders of the server that is killed")
-	seedArg = flag.Uint64("crash.seed", 0, "seed of the writers; 0 takes one from the clock and prints it")
+	seedArg = flag.Uint64("crash.seed", 0, "seed of the writers; 0 is the default of the tier")
 )
 
 func targetOf(s *harness.Server) wire.Target {
 	return wire.Target{Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
 }
 
-func seed(t *testing.T) uint64 {
-	s := *seedArg
-	if s == 0 {
-		s = uint64(time.Now().UnixNano())
-	}
-	t.Logf("run again with -crash.seed=%d", s)
-	return s
-}
+func seed(t *testing.T) uint64 { return testutil.Seed(t, *seedArg) }
 
 func makeBucket(t *testing.T, s *harness.Server) {
 	t.Helper()

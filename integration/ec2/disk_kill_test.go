@@ -1,3 +1,5 @@
+//go:build long
+
 package ec2
 
 import (

@@ -1,3 +1,5 @@
+//go:build long
+
 package ec2
 
 import (
@@ -14,55 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
-	"golang.org/x/crypto/ssh"
 )
-
-// must returns a function that ends the test if a call has failed: must(c.Call(...))(t).
-func must[T any](out T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return out
-	}
-}
-
-// becomes waits until state returns want.
-func becomes(t *testing.T, what, want string, state func() string) {
-	t.Helper()
-	for deadline := time.Now().Add(3 * boot); ; time.Sleep(100 * time.Millisecond) {
-		got := state()
-		if got == want {
-			return
-		}
-		if got == "error" || got == "failed" || time.Now().After(deadline) {
-			t.Fatalf("%s is %s, not %s", what, got, want)
-		}
-	}
-}
-
-// awaitVolume waits for a state of a volume, or of its attachment if it has one.
-func (c *cloud) awaitVolume(t *testing.T, id, state string) {
-	t.Helper()
-	becomes(t, id, state, func() string {
-		v, there := must(c.volumes(t.Context()))(t)[id]
-		switch {
-		case !there:
-			return "gone"
-		case v.State == types.VolumeStateInUse:
-			return string(v.Attachments[0].State)
-		}
-		return string(v.State)
-	})
-}
-
-func (c *cloud) awaitSnapshot(t *testing.T, id string) {
-	t.Helper()
-	becomes(t, id, "completed", func() string {
-		return string(must(c.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{id}}))(t).Snapshots[0].State)
-	})
-}
 
 func (c *cloud) awaitImage(t *testing.T, id string) (img types.Image) {
 	t.Helper()
@@ -81,100 +35,11 @@ func (c *cloud) awaitModified(t *testing.T, id string) {
 	})
 }
 
-// machine is a running instance with a shell.
-type machine struct {
-	*cloud
-	*shell
-	id, zone string
-	key      ssh.Signer
-	group    string
-	// between is called between a request and the wait for its effect.
-	between func()
-}
-
-func (c *cloud) machine(t *testing.T) *machine {
-	t.Helper()
-	m := &machine{cloud: c, between: func() {}}
-	m.key, m.group = c.keyAndGroup(t, "disks")
-	m.launch(t, c.image)
-	return m
-}
-
-// launch makes m a new instance of an image.
-func (m *machine) launch(t *testing.T, image string) {
-	t.Helper()
-	m.id = *m.run(t, func(in *ec2.RunInstancesInput) {
-		in.ImageId, in.KeyName, in.SecurityGroupIds = &image, aws.String("disks"), []string{m.group}
-	})[0].InstanceId
-	m.login(t)
-}
-
-func (m *machine) login(t *testing.T) {
-	t.Helper()
-	i := m.await(t, m.id, types.InstanceStateNameRunning, 3*boot)
-	m.zone, m.shell = *i.Placement.AvailabilityZone, m.ssh(t, *i.PublicIpAddress, m.key, 3*boot)
-}
-
-func serial(volume string) string { return strings.ReplaceAll(volume, "-", "") }
-func node(volume string) string   { return "/dev/disk/by-id/virtio-" + serial(volume) }
-
-// plug makes a volume and attaches it.
-func (m *machine) plug(t *testing.T, device string, in ec2.CreateVolumeInput) string {
-	t.Helper()
-	in.AvailabilityZone = &m.zone
-	id := *must(m.CreateVolume(t.Context(), &in))(t).VolumeId
-	m.between()
-	m.awaitVolume(t, id, "available")
-	m.attach(t, id, device)
-	return id
-}
-
-func (m *machine) attach(t *testing.T, id, device string) {
-	t.Helper()
-	must(m.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &id, InstanceId: &m.id, Device: &device}))(t)
-	m.between()
-	m.awaitVolume(t, id, "attached")
-	m.sees(t, "[ -b "+node(id)+" ] && echo there", "there")
-}
-
-func (m *machine) detach(t *testing.T, id string) {
-	t.Helper()
-	must(m.DetachVolume(t.Context(), &ec2.DetachVolumeInput{VolumeId: &id}))(t)
-	m.between()
-	m.awaitVolume(t, id, "available")
-	m.sees(t, "[ -L "+node(id)+" ] || echo gone", "gone")
-}
-
-func (m *machine) snapshot(t *testing.T, volume string) string {
-	t.Helper()
-	defer m.between()
-	return *must(m.CreateSnapshot(t.Context(), &ec2.CreateSnapshotInput{VolumeId: &volume}))(t).SnapshotId
-}
-
 func (m *machine) grow(t *testing.T, in ec2.ModifyVolumeInput) {
 	t.Helper()
 	must(m.ModifyVolume(t.Context(), &in))(t)
 	m.between()
 	m.awaitModified(t, *in.VolumeId)
-}
-
-// sees waits until a command in the guest prints want.
-func (m *machine) sees(t *testing.T, command, want string) {
-	t.Helper()
-	becomes(t, command, want, func() string { return m.do(t, command+"; true") })
-}
-
-// scribble writes 600 KiB of random bytes at an offset in units of 100 KiB, and returns the sum of the volume.
-func (m *machine) scribble(t *testing.T, volume string, at int) string {
-	t.Helper()
-	m.do(t, fmt.Sprintf("dd if=/dev/urandom of=%s bs=100k seek=%d count=6 conv=fsync", node(volume), at))
-	return m.sum(t, volume)
-}
-
-// sum is a hash of the first 4 MiB of a volume.
-func (m *machine) sum(t *testing.T, volume string) string {
-	t.Helper()
-	return m.do(t, "set -o pipefail; dd if="+node(volume)+" bs=1M count=4 iflag=direct 2>/dev/null | md5sum")
 }
 
 // chain takes a volume through all that can happen to it, with snapshots in between, and checks that each restores its instant.

@@ -1,3 +1,5 @@
+//go:build long
+
 package ec2
 
 import (
@@ -201,19 +203,6 @@ nsenter -t $inner -n ping -c 1 -W 2 10.200.0.1`)
 	if got := sh.try(ask); got != *i.InstanceId {
 		t.Errorf("through a second hop, with a hop limit of 2: %q", got)
 	}
-}
-
-// reaches tells whether a port answers within a time.
-func reaches(address string, limit time.Duration) bool {
-	for deadline := time.Now().Add(limit); time.Now().Before(deadline); {
-		conn, err := net.DialTimeout("tcp", address, limit/2)
-		if err == nil {
-			conn.Close()
-			return true
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
-	return false
 }
 
 // try runs a command in the guest that may fail, and returns what it printed.

@@ -1,3 +1,5 @@
+//go:build system
+
 package ec2
 
 import (
@@ -23,6 +25,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // cloud is a server with instances, and a client of it.
@@ -119,11 +122,11 @@ func (c *cloud) raze(t *testing.T) {
 
 // tiny brings in the tiny image.
 func (c *cloud) tiny() error {
-	cache, err := harness.Cache()
+	cache, err := testutil.Cache()
 	if err != nil {
 		return err
 	}
-	out, err := c.CLI("image", "tiny", "--dir", filepath.Join(cache, "tiny"))
+	out, err := c.CLI("image", "tiny", "--dir", filepath.Join(cache, "tiny"), "--cmdline", harness.QuickBoot)
 	c.image = strings.TrimSpace(out)
 	return err
 }

@@ -1,3 +1,5 @@
+//go:build long
+
 package ec2
 
 import (
@@ -19,7 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
-	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // bucket makes a bucket of some files, and returns its client.
@@ -55,7 +57,7 @@ func (c *cloud) tinyDisk(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cache, err := harness.Cache()
+	cache, err := testutil.Cache()
 	if err != nil {
 		t.Fatal(err)
 	}

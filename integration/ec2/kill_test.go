@@ -1,3 +1,5 @@
+//go:build long
+
 package ec2
 
 import (
@@ -14,6 +16,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -117,10 +121,7 @@ func TestKill(t *testing.T) {
 	libvirt := newIntercept(t)
 	c := guests(t, "--libvirt-socket", libvirt.socket)
 	all := stages()
-	seed := *killSeed
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
+	seed := testutil.Seed(t, *killSeed)
 	rnd := rand.New(rand.NewPCG(1, seed))
 	var todo []stage
 	for len(todo) < *kills {

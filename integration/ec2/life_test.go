@@ -1,3 +1,5 @@
+//go:build long
+
 package ec2
 
 import (
@@ -9,34 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
-	"golang.org/x/crypto/ssh"
 )
-
-// boot is how long a guest may take to be reachable on a machine that emulates it and does other things too.
-const boot = 90 * time.Second
-
-// keyAndGroup makes a key pair and a group that lets ssh in.
-func (c *cloud) keyAndGroup(t *testing.T, name string) (key ssh.Signer, group string) {
-	t.Helper()
-	pair, err := c.CreateKeyPair(t.Context(), &ec2.CreateKeyPairInput{KeyName: aws.String(name), KeyType: types.KeyTypeEd25519})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if key, err = ssh.ParsePrivateKey([]byte(*pair.KeyMaterial)); err != nil {
-		t.Fatal(err)
-	}
-	made, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{GroupName: aws.String(name), Description: aws.String("ssh")})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = c.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{GroupId: made.GroupId, IpPermissions: []types.IpPermission{{
-		IpProtocol: aws.String("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}},
-	}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return key, *made.GroupId
-}
 
 // The life of an instance, as a user sees it: from its key to its end.
 func TestLife(t *testing.T) {

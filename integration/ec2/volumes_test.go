@@ -1,7 +1,8 @@
+//go:build long
+
 package ec2
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,19 +13,6 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
-
-// volumes are all that the account has, by id.
-func (c *cloud) volumes(ctx context.Context) (map[string]types.Volume, error) {
-	out, err := c.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{})
-	if err != nil {
-		return nil, err
-	}
-	all := map[string]types.Volume{}
-	for _, v := range out.Volumes {
-		all[*v.VolumeId] = v
-	}
-	return all, nil
-}
 
 // An instance gets the volumes that it is launched with: the guest finds each by its id, what it writes is there after a stop,
 // and at the end those go that are to go. The others stay until they are deleted.

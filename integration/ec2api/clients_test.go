@@ -1,3 +1,5 @@
+//go:build system
+
 package ec2api
 
 import (
@@ -6,12 +8,13 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestCLI runs both generations of the AWS CLI.
 func TestCLI(t *testing.T) {
 	s := start(t)
-	for _, name := range []string{"aws1", "aws2"} {
+	for _, name := range harness.AWSCLIs() {
 		t.Run(name, func(t *testing.T) {
 			tool := harness.Tool(t, name)
 			aws := func(into any, args ...string) {
@@ -62,7 +65,7 @@ func TestPython(t *testing.T) {
 	for _, tc := range []struct{ name, python, script string }{
 		{"boto3", harness.Tool(t, "python"), "python/boto3_ec2.py"},
 		{"boto", "/usr/bin/python3", "python/boto_ec2.py"},
-	} {
+	}[:testutil.Size(1, 2)] { // only the long tier installs boto
 		t.Run(tc.name, func(t *testing.T) {
 			out := harness.Run(t, harness.Command{Path: tc.python, Args: []string{tc.script, s.Host}, Env: s.AWSEnv()})
 			if strings.TrimSpace(out) != "ok" {

@@ -363,3 +363,17 @@ func (f *fixture) quiet() {
 		before = now
 	}
 }
+
+// importEmpty brings in an empty disk, for instances without guests.
+func importEmpty(t *testing.T, s *harness.Server, flags ...string) string {
+	t.Helper()
+	disk := t.TempDir() + "/disk.raw"
+	if err := os.WriteFile(disk, make([]byte, 1<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	out, err := s.CLI(append([]string{"image", "import", disk, "--name", "nothing"}, flags...)...)
+	if err != nil {
+		t.Fatal(err, out)
+	}
+	return strings.TrimSpace(out)
+}

@@ -1,27 +1,15 @@
+//go:build system
+
 package ec2api
 
 import (
 	"encoding/json"
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
-
-// importEmpty brings in an empty disk, for instances without guests.
-func importEmpty(t *testing.T, s *harness.Server, flags ...string) string {
-	t.Helper()
-	disk := t.TempDir() + "/disk.raw"
-	if err := os.WriteFile(disk, make([]byte, 1<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	out, err := s.CLI(append([]string{"image", "import", disk, "--name", "nothing"}, flags...)...)
-	if err != nil {
-		t.Fatal(err, out)
-	}
-	return strings.TrimSpace(out)
-}
 
 // TestMachinesPython: instances by boto3 and boto, with every filter that is documented.
 func TestMachinesPython(t *testing.T) {
@@ -30,7 +18,7 @@ func TestMachinesPython(t *testing.T) {
 	for _, tc := range []struct{ name, python, script string }{
 		{"boto3", harness.Tool(t, "python"), "python/boto3_machines.py"},
 		{"boto", "/usr/bin/python3", "python/boto_machines.py"},
-	} {
+	}[:testutil.Size(1, 2)] { // only the long tier installs boto
 		t.Run(tc.name, func(t *testing.T) {
 			out := harness.Run(t, harness.Command{Path: tc.python, Args: []string{tc.script, s.Host, image}, Env: s.AWSEnv()})
 			if strings.TrimSpace(out) != "ok" {
@@ -44,7 +32,7 @@ func TestMachinesPython(t *testing.T) {
 func TestMachinesCLI(t *testing.T) {
 	s := startTest(t)
 	image := importEmpty(t, s)
-	for _, name := range []string{"aws1", "aws2"} {
+	for _, name := range harness.AWSCLIs() {
 		t.Run(name, func(t *testing.T) {
 			tool := harness.Tool(t, name)
 			aws := func(args ...string) string {

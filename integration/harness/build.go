@@ -8,11 +8,10 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-
-	"golang.org/x/sys/unix"
+	"syscall"
 )
 
-// Root returns the root folder of the repository.
+// Root returns the root directory of the repository.
 func Root() (string, error) {
 	out, err := exec.Command("go", "env", "GOMOD").Output()
 	if err != nil {
@@ -25,85 +24,84 @@ func Root() (string, error) {
 	return filepath.Dir(mod), nil
 }
 
-// Cache returns the folder where setup.sh installs tools.
-func Cache() (string, error) {
-	if dir := os.Getenv("AUREOLE_TEST_CACHE"); dir != "" {
-		return dir, nil
-	}
-	root, err := Root()
+// Build returns the path of the server's binary. The make targets build the binary and name it in
+// AUREOLE_TEST_BINARY; under a bare "go test", Build builds it with the same flags.
+//
+// "go test" reuses a passed result until the test binary changes, or a file that the test process has looked at. What
+// a child process compiles is invisible to it, so Build looks at all sources of the server. (Go ignores files outside
+// the repository: use -count=1 if AUREOLE_TEST_BINARY names such a file.)
+func Build() (string, error) {
+	sources, err := sourcesOnce()
 	if err != nil {
 		return "", err
 	}
-	return filepath.Join(root, ".cache"), nil
-}
-
-// Build builds the binary and returns its path. A process builds it only once. Several test processes can call Build at the
-// same time: a lock prevents that one runs the file while another writes it.
-func Build() (string, error) {
+	// The files are looked at in every call, because Go does not record what TestMain does before it runs the tests.
+	for _, path := range sources {
+		if _, err := os.Stat(path); err != nil {
+			return "", fmt.Errorf("source of the server: %w", err)
+		}
+	}
 	if bin := os.Getenv("AUREOLE_TEST_BINARY"); bin != "" {
 		return bin, nil
 	}
 	return buildOnce()
 }
 
-// buildOnce builds only on the first call, so that a run tests one state of the code even if files are edited meanwhile.
-var buildOnce = sync.OnceValues(build)
+// A process lists and builds once, so that a run tests one state of the code even if files are edited meanwhile.
+var (
+	sourcesOnce = sync.OnceValues(sources)
+	buildOnce   = sync.OnceValues(build)
+)
+
+// sources returns the files that the server is built from, and their directories, which change when a file is added.
+func sources() ([]string, error) {
+	root, err := Root()
+	if err != nil {
+		return nil, err
+	}
+	const format = `{{if and .Module .Module.Main}}{{$dir := .Dir}}{{println $dir}}` +
+		`{{range .GoFiles}}{{$dir}}/{{println .}}{{end}}` +
+		`{{range .SFiles}}{{$dir}}/{{println .}}{{end}}` +
+		`{{range .EmbedFiles}}{{$dir}}/{{println .}}{{end}}{{end}}`
+	cmd := exec.Command("go", "list", "-buildvcs=false", "-deps", "-f", format, "./cmd/aureole")
+	var stderr strings.Builder
+	cmd.Dir, cmd.Stderr = root, &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("list the sources of the server: %w\n%s", err, &stderr)
+	}
+	paths := strings.FieldsFunc(string(out), func(r rune) bool { return r == '\n' })
+	return append(paths, filepath.Join(root, "go.mod"), filepath.Join(root, "go.sum")), nil
+}
 
 func build() (string, error) {
 	root, err := Root()
 	if err != nil {
 		return "", err
 	}
-	cache, err := Cache()
-	if err != nil {
-		return "", err
-	}
-	dir := filepath.Join(cache, "bin")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
-	name, args := "aureole", []string{"build"}
+	// Without cgo, as in "make build": with cgo, Pebble allocates its caches with C's malloc, which makes a different
+	// and slower program. Only the race detector needs cgo.
+	name, cgo, race := "aureole", "CGO_ENABLED=0", "-race=false"
 	if os.Getenv("AUREOLE_TEST_RACE") != "" {
-		name = "aureole-race"
-		args = append(args, "-race")
+		name, cgo, race = "aureole-race", "CGO_ENABLED=1", "-race"
 	}
-	bin := filepath.Join(dir, name)
-
+	bin := filepath.Join(root, "bin", "test", name)
+	if err := os.MkdirAll(filepath.Dir(bin), 0o755); err != nil {
+		return "", err
+	}
+	// The tests of several packages call Build at the same time. The first builds; the others find the file up to date.
 	lock, err := os.OpenFile(bin+".lock", os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return "", err
 	}
 	defer lock.Close()
-	if err := unix.Flock(int(lock.Fd()), unix.LOCK_EX); err != nil {
+	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", lock.Name(), err)
 	}
-	// Build into another file, and replace the binary only if the code has changed. go build does not touch the file if it
-	// is up to date. The binary is replaced by renaming, because servers may still be running it.
-	tmp := bin + ".new"
-	cmd := exec.Command("go", append(args, "-o", tmp, "./cmd/aureole")...)
-	cmd.Dir = root
-	if name == "aureole" {
-		// Disable cgo like "make build", even if there is a C compiler. With cgo, Pebble allocates its caches with C's
-		// malloc, which would be a different and slower program.
-		cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
-	}
+	cmd := exec.Command("go", "build", race, "-trimpath", "-buildvcs=false", "-ldflags=-s -w", "-o", bin, "./cmd/aureole")
+	cmd.Dir, cmd.Env = root, append(os.Environ(), cgo)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build aureole: %w\n%s", err, out)
 	}
-	if same(tmp, bin) {
-		return bin, nil
-	}
-	os.Remove(bin)
-	if err := os.Link(tmp, bin); err != nil {
-		return "", err
-	}
 	return bin, nil
-}
-
-// same reports whether both names refer to the same file. The second name is a hard link that was made after the last build
-// with changes.
-func same(a, b string) bool {
-	fa, errA := os.Stat(a)
-	fb, errB := os.Stat(b)
-	return errA == nil && errB == nil && os.SameFile(fa, fb)
 }

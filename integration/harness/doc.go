@@ -4,7 +4,7 @@
 //
 // When a test ends, the harness stops all servers that it started. It fails the test if a server panicked, reported a data
 // race, or did not exit with status 0 after SIGTERM. After every failure it prints the end of the server's log. The harness
-// only uses the command line and the admin listener of the binary. It imports no packages of the project, so the tests use
+// only uses the command line and the admin listener of the binary. It imports no packages of the server, so the tests use
 // the server in the same way as its users.
 //
 // Environment:
@@ -15,5 +15,5 @@
 //	                         AUREOLE_TEST_SECRET_KEY; AUREOLE_TEST_TLS_ENDPOINT and AUREOLE_TEST_CA for TLS),
 //	                         to find out whether a failure is caused by Aureole or by the client
 //	AUREOLE_TEST_CLUSTER     if not empty, each server of Start is the third member of a cluster of its own
-//	AUREOLE_TEST_CACHE       folder of the tools that setup.sh installed (default .cache in the root folder)
+//	AUREOLE_TEST_CACHE       directory of the programs that setup.sh installs (default: ~/.cache/aureole-test)
 package harness

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // Options are the options of a server. The zero value means one device and plain HTTP.
@@ -28,7 +30,7 @@ type Options struct {
 	Args      []string      // additional flags for "aureole serve"
 	Env       []string      // additional environment variables, NAME=value
 	Launcher  []string      // command that executes the server, such as setpriv with options; it must keep the same process
-	StartWait time.Duration // timeout for /readyz; 0 means 30 s
+	StartWait time.Duration // timeout for /readyz; 0 means testutil.Timeout
 }
 
 // Server is a server process under test. Its methods must not be called concurrently. The fields do not change after New
@@ -72,7 +74,7 @@ func New(opts Options) (*Server, error) {
 		opts.Devices = 1
 	}
 	if opts.StartWait == 0 {
-		opts.StartWait = 30 * time.Second
+		opts.StartWait = testutil.Timeout
 	}
 	if err := os.MkdirAll(opts.Dir, 0o755); err != nil {
 		return nil, err
@@ -155,7 +157,7 @@ func (s *Server) Launch() error {
 	cmd.Env = append(os.Environ(),
 		"AUREOLE_ROOT_ACCESS_KEY_ID="+s.AccessKey,
 		"AUREOLE_ROOT_SECRET_ACCESS_KEY="+s.SecretKey,
-		"GORACE=halt_on_error=0 exitcode=66",
+		"GORACE=halt_on_error=0 exitcode=66 atexit_sleep_ms=0",
 	)
 	cmd.Env = append(cmd.Env, s.opts.Env...)
 	// The kernel kills the server if the test process dies, even if a timeout killed it. The signal is sent when the thread
@@ -183,7 +185,7 @@ func (s *Server) WaitReady() error {
 	s.mu.Lock()
 	exited := s.exited
 	s.mu.Unlock()
-	client := &http.Client{Timeout: time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	deadline := time.Now().Add(s.opts.StartWait)
 	for {
 		resp, err := client.Get(s.Admin + "/readyz")

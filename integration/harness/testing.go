@@ -4,7 +4,8 @@ import (
 	"context"
 	"os"
 	"testing"
-	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // Start runs a server for the duration of a test. At the end of the test, it stops the server with SIGTERM. The test fails
@@ -29,7 +30,7 @@ func finish(t testing.TB, s *Server) {
 	t.Helper()
 	if s.Running() {
 		noteAnswers(t, s)
-		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		defer cancel()
 		if err := s.Stop(ctx); err != nil {
 			t.Error(err)

@@ -9,40 +9,49 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Tool returns the path of a client program that setup.sh or the system has installed. If the program is missing, the test
+// Tool returns the path of a program that integration/setup.sh has installed. If the program is missing, the test
 // fails. It is not skipped, because a skipped test proves nothing.
 func Tool(t testing.TB, name string) string {
 	t.Helper()
-	cache, err := Cache()
-	if err != nil {
-		t.Fatal(err)
-	}
-	candidates := []string{
-		filepath.Join(cache, "bin", name),
-		filepath.Join(cache, "js", "node_modules", ".bin", name),
-		filepath.Join("/usr/bin", name),
-	}
+	cache := testutil.MustGet(testutil.Cache())(t)
+	var candidates []string
 	switch name {
-	case "python": // from the virtual environment with boto3
-		candidates = []string{filepath.Join(cache, "py", "bin", "python")}
+	case "python": // with boto3
+		candidates = []string{cache + "/py/bin/python"}
+	case "python-long": // also with the data engines and the Encryption SDK
+		candidates = []string{cache + "/py-long/bin/python"}
 	case "aws1": // current AWS CLI v1
-		candidates = []string{filepath.Join(cache, "py", "bin", "aws")}
+		candidates = []string{cache + "/py/bin/aws"}
 	case "aws2": // AWS CLI v2 from Debian
 		candidates = []string{"/usr/bin/aws"}
+	case "rclone-debian":
+		candidates = []string{"/usr/bin/rclone"}
+	case "tofu", "rclone", "litestream":
+		candidates = []string{cache + "/conda/bin/" + name}
+	default:
+		candidates = []string{cache + "/bin/" + name, cache + "/js/node_modules/.bin/" + name, "/usr/bin/" + name, name}
 	}
 	for _, c := range candidates {
-		if info, err := os.Stat(c); err == nil && !info.IsDir() {
-			return c
+		if path, err := exec.LookPath(c); err == nil {
+			return path
 		}
 	}
-	if path, err := exec.LookPath(name); err == nil {
-		return path
-	}
-	t.Fatalf("%s is not installed: run integration/setup.sh", name)
+	t.Fatalf("%s is not at %q: run %q as root", name, candidates, testutil.Size("make setup-system", "make setup"))
 	return ""
 }
+
+// AWSCLIs returns the names for Tool of the AWS CLIs that this tier tests.
+func AWSCLIs() []string { return testutil.Size([]string{"aws1"}, []string{"aws1", "aws2"}) }
+
+// QuickBoot are kernel arguments for the guests of tests. They leave out self-tests, hardening and tracing, which take
+// a third of a boot without KVM.
+const QuickBoot = "cryptomgr.notests mitigations=off noreplace-smp nokaslr init_on_alloc=0 " +
+	"initcall_blacklist=tracer_init_tracefs,trace_eval_init,init_blk_tracer,init_kprobe_trace," +
+	"ftrace_check_for_weak_functions,btf_module_init,slab_sysfs_init"
 
 // Command describes a run of a client program.
 type Command struct {

@@ -1,3 +1,5 @@
+//go:build long
+
 package hosts_test
 
 import (
@@ -31,23 +33,6 @@ func (h *host) readiness(t testing.TB) string {
 	text, err := io.ReadAll(resp.Body)
 	must(t, err)
 	return string(text)
-}
-
-func awaitText(t testing.TB, want string, get func(testing.TB) string) {
-	t.Helper()
-	eventually(t, "want "+want, func() error {
-		if got := get(t); !strings.Contains(got, want) {
-			return fmt.Errorf("got %s", got)
-		}
-		return nil
-	})
-}
-
-func wantRefusal(t testing.TB, err error, want string) {
-	t.Helper()
-	if err == nil || !strings.Contains(err.Error(), want) {
-		t.Fatalf("got %v, want %s", err, want)
-	}
 }
 
 func noRetry(o *ec2.Options) { o.RetryMaxAttempts = 1 }

@@ -1,6 +1,9 @@
+//go:build system
+
 package hosts_test
 
 import (
+	"encoding/base64"
 	"fmt"
 	"net"
 	"strings"
@@ -130,3 +133,34 @@ func (g *guest) sh(t testing.TB, command string) string {
 	}
 	return strings.TrimSpace(string(out))
 }
+
+func awaitText(t testing.TB, want string, get func(testing.TB) string) {
+	t.Helper()
+	eventually(t, "want "+want, func() error {
+		if got := get(t); !strings.Contains(got, want) {
+			return fmt.Errorf("got %s", got)
+		}
+		return nil
+	})
+}
+
+func wantRefusal(t testing.TB, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Fatalf("got %v, want %s", err, want)
+	}
+}
+
+// consoleOutput returns what GetConsoleOutput answers.
+func (g *guest) consoleOutput(t testing.TB) string {
+	out, err := g.region.ec2.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &g.id, Latest: new(true)})
+	if must(t, err); out.Output == nil {
+		return ""
+	}
+	text, err := base64.StdEncoding.DecodeString(*out.Output)
+	must(t, err)
+	return string(text)
+}
+
+// bootID is a command whose output changes with every boot.
+const bootID = "cat /proc/sys/kernel/random/boot_id"

@@ -10,7 +10,7 @@ mutant() { # name, file, sed script, number of the death, what the test must say
 	sed "$3" "$2" >"$tmp/mutant.go"
 	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
 	go build -overlay "$tmp/overlay.json" -o "$tmp/aureole" ./cmd/aureole
-	AUREOLE_TEST_BINARY=$tmp/aureole go test -vet off -count 1 ./integration/hosts -run TestDeaths \
+	AUREOLE_TEST_BINARY=$tmp/aureole go test -tags system,long -vet off -count 1 ./integration/hosts -run TestDeaths \
 		-hosts.disks -hosts.lease 6s -hosts.outages 0 -hosts.first "$4" >"$tmp/log" 2>&1 || true
 	if grep "$5" "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; head "$tmp/log"; missed=1; fi
 }

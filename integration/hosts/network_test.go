@@ -1,6 +1,9 @@
+//go:build long
+
 package hosts_test
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"net"
@@ -11,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var encrypt = flag.Bool("hosts.encrypt", false, "run TestOneVPC with --encrypt-overlay")
@@ -39,11 +44,31 @@ func (r *region) newVPC(t *testing.T) *vpc {
 	must(t, err)
 	group, err := r.ec2.CreateSecurityGroup(ctx, &ec2.CreateSecurityGroupInput{VpcId: id, GroupName: new("g"), Description: new("g")})
 	must(t, err)
+	t.Cleanup(func() {
+		if !t.Failed() {
+			r.deleteVPC(t, id, gateway.InternetGateway.InternetGatewayId, subnet.Subnet.SubnetId, group.GroupId)
+		}
+	})
 	v := &vpc{r, *id, *subnet.Subnet.SubnetId, *group.GroupId}
 	all := []types.IpRange{{CidrIp: new("0.0.0.0/0")}}
 	v.allow(t, types.IpPermission{IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), IpRanges: all},
 		types.IpPermission{IpProtocol: new("icmp"), FromPort: aws.Int32(-1), ToPort: aws.Int32(-1), IpRanges: all})
 	return v
+}
+
+// deleteVPC deletes a VPC with its instances. The region outlives the test, and an account has few VPCs and gateways.
+func (r *region) deleteVPC(t *testing.T, id, gateway, subnet, group *string) {
+	ctx := context.Background() // the context of the test has ended
+	r.clean(t)
+	eventually(t, "the subnet is empty", func() error {
+		_, err := r.ec2.DeleteSubnet(ctx, &ec2.DeleteSubnetInput{SubnetId: subnet})
+		return err
+	})
+	testutil.MustGet(r.ec2.DeleteSecurityGroup(ctx, &ec2.DeleteSecurityGroupInput{GroupId: group}))(t)
+	testutil.MustGet(r.ec2.DetachInternetGateway(ctx,
+		&ec2.DetachInternetGatewayInput{VpcId: id, InternetGatewayId: gateway}))(t)
+	testutil.MustGet(r.ec2.DeleteInternetGateway(ctx, &ec2.DeleteInternetGatewayInput{InternetGatewayId: gateway}))(t)
+	testutil.MustGet(r.ec2.DeleteVpc(ctx, &ec2.DeleteVpcInput{VpcId: id}))(t)
 }
 
 func (v *vpc) allow(t *testing.T, rules ...types.IpPermission) {
@@ -169,4 +194,11 @@ func (r *region) moveElasticIP(t *testing.T, guests ...*guest) {
 		}
 		t.Logf("the address reaches guest %d %v after the request", k, time.Since(began))
 	}
+	// An account has few addresses, too.
+	moved := testutil.MustGet(r.ec2.DescribeAddresses(t.Context(),
+		&ec2.DescribeAddressesInput{AllocationIds: []string{*address.AllocationId}}))(t).Addresses[0]
+	_, err = r.ec2.DisassociateAddress(t.Context(), &ec2.DisassociateAddressInput{AssociationId: moved.AssociationId})
+	must(t, err)
+	_, err = r.ec2.ReleaseAddress(t.Context(), &ec2.ReleaseAddressInput{AllocationId: address.AllocationId})
+	must(t, err)
 }

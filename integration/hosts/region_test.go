@@ -1,3 +1,5 @@
+//go:build system
+
 package hosts_test
 
 import (
@@ -22,6 +24,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -69,7 +72,7 @@ func runInside(bin string) error {
 
 // buildTiny returns the folder of the tiny image. If the cache lacks it, that needs the network of this machine.
 func buildTiny(dir string) (string, error) {
-	cache, err := harness.Cache()
+	cache, err := testutil.Cache()
 	if err != nil {
 		return "", err
 	}
@@ -88,14 +91,10 @@ func buildTiny(dir string) (string, error) {
 	return filepath.Join(cache, "tiny", strings.TrimPrefix(*out.Images[0].Name, "aureole-")), nil
 }
 
-// quickBoot leaves out self-tests, hardening and tracing, which take a third of a boot without KVM.
-const quickBoot = " cryptomgr.notests mitigations=off noreplace-smp nokaslr init_on_alloc=0 initcall_blacklist=tracer_init_tracefs," +
-	"trace_eval_init,init_blk_tracer,init_kprobe_trace,ftrace_check_for_weak_functions,btf_module_init,slab_sysfs_init"
-
 func importTiny(s *harness.Server) (string, error) {
 	dir := os.Getenv("HOSTS_TEST_TINY")
 	out, err := s.CLI("image", "import", dir+"/disk.raw", "--kernel", dir+"/vmlinuz", "--initrd", dir+"/initrd",
-		"--cmdline", "console=ttyS0 quiet no_timer_check maxcpus=1 net.ifnames=0"+quickBoot)
+		"--cmdline", "console=ttyS0 quiet no_timer_check maxcpus=1 net.ifnames=0 "+harness.QuickBoot)
 	return strings.TrimSpace(out), err
 }
 

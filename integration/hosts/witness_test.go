@@ -1,8 +1,9 @@
+//go:build long
+
 package hosts_test
 
 import (
 	"crypto/md5"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
@@ -13,8 +14,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/aws/aws-sdk-go-v2/service/ec2"
 )
 
 // A witness reports on its console, which needs no network and no server. One loop appends numbered lines to a file system that is
@@ -25,7 +24,6 @@ const (
 		exec 3<>/tmp/never 4>>/root/lines </dev/null >/dev/console 2>&1
 		while :; do echo tick; read -t 0.1 <&3; done &
 		n=%d; while n=$((n+1)); [ ! -e /tmp/idle ] && printf '%%63d\n' $n >&4; do echo "synced $n."; read -t 0.03 <&3; done &`
-	bootID = "cat /proc/sys/kernel/random/boot_id"
 )
 
 var syncedLine = regexp.MustCompile(`synced (\d+)\.`)
@@ -131,17 +129,6 @@ func (g *guest) checkARP(t testing.TB, h *host) {
 		}
 		return string(out)
 	})
-}
-
-// consoleOutput returns what GetConsoleOutput answers.
-func (g *guest) consoleOutput(t testing.TB) string {
-	out, err := g.region.ec2.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &g.id, Latest: new(true)})
-	if must(t, err); out.Output == nil {
-		return ""
-	}
-	text, err := base64.StdEncoding.DecodeString(*out.Output)
-	must(t, err)
-	return string(text)
 }
 
 // mirrorHost waits until a guest could be recovered, and returns where.

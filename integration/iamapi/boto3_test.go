@@ -1,22 +1,13 @@
+//go:build system
+
 package iamapi
 
 import (
-	"os"
 	"strings"
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
-
-// TestMain clears the developer's own AWS settings.
-func TestMain(m *testing.M) {
-	for _, pair := range os.Environ() {
-		if name, _, _ := strings.Cut(pair, "="); strings.HasPrefix(name, "AWS_") {
-			os.Unsetenv(name)
-		}
-	}
-	os.Exit(m.Run())
-}
 
 // TestBoto3 runs the functions of boto3_iam.py. Each begins in an account without users.
 func TestBoto3(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -170,7 +171,7 @@ func (c *script) call(sender, action string, members []string) ([]string, error)
 // admin runs a command. The server notes a denial after it has answered, so "why" is tried for a while.
 func (c *script) admin(args []string) ([]string, error) {
 	text, err := c.server.CLI(args...)
-	for end := time.Now().Add(20 * time.Second); err != nil && args[1] == "why" && time.Now().Before(end); {
+	for end := time.Now().Add(testutil.Timeout); err != nil && args[1] == "why" && time.Now().Before(end); {
 		text, err = c.server.CLI(args...)
 	}
 	var out any

@@ -1,3 +1,5 @@
+//go:build system
+
 package jsonapi
 
 import (
@@ -8,6 +10,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestMain clears the developer's own AWS settings.
@@ -28,14 +31,13 @@ func start(t *testing.T, args ...string) *harness.Server {
 func python(t *testing.T, s *harness.Server, script string, names ...string) {
 	t.Helper()
 	t.Log(harness.Run(t, harness.Command{
-		Path: harness.Tool(t, "python"), Args: append([]string{"-B", "python/" + script}, names...), Timeout: 15 * time.Minute,
+		Path: harness.Tool(t, testutil.Size("python", "python-long")),
+		Args: append([]string{"-B", "python/" + script}, names...), Timeout: 15 * time.Minute,
 		Env: append(s.AWSEnv(), "SERVER_BINARY="+s.Command().Path, "SERVER_DATA="+s.Data[0]),
 	}))
 }
 
 func TestKMS(t *testing.T) { python(t, start(t), "boto3_kms.py") }
-
-func TestEncryptionSDK(t *testing.T) { python(t, start(t), "encryption_sdk.py") }
 
 func TestLookupEvents(t *testing.T) {
 	s := start(t)

@@ -14,13 +14,14 @@ import (
 	"github.com/anishathalye/porcupine"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
 var (
-	length  = flag.Duration("linear.length", 4*time.Second, "how long each history is recorded")
-	kills   = flag.Int("linear.kills", 8, "how many times the server is killed in a history")
-	seedArg = flag.Uint64("linear.seed", 0, "seed of the clients; 0 takes one from the clock and prints it")
+	length  = flag.Duration("linear.length", testutil.Size(time.Second, 4*time.Second), "how long each history is recorded")
+	kills   = flag.Int("linear.kills", testutil.Size(2, 8), "how many times the server is killed in a history")
+	seedArg = flag.Uint64("linear.seed", 0, "seed of the clients; 0 is the default of the tier")
 )
 
 func TestLinearizable(t *testing.T) {
@@ -44,11 +45,7 @@ func record(t *testing.T, s *harness.Server, kills int) []porcupine.Operation {
 	if reply, err := target.Do(&wire.Request{Method: "PUT", Path: "/" + bucket}); err != nil || reply.Status != 200 {
 		t.Fatalf("create bucket: %v %v", reply, err)
 	}
-	seed := *seedArg
-	if seed == 0 {
-		seed = uint64(time.Now().UnixNano())
-	}
-	t.Logf("run again with -linear.seed=%d", seed)
+	seed := testutil.Seed(t, *seedArg)
 	r := &recorder{start: time.Now()}
 	keys := []string{"alpha", "beta", "gamma", "delta"}
 	stop := make(chan struct{})

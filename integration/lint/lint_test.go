@@ -2,12 +2,15 @@ package lint
 
 import (
 	"strings"
+	"sync"
 	"testing"
 )
 
+var loadOnce = sync.OnceValues(func() ([]*Package, error) { return Load("../..") })
+
 func load(t *testing.T) []*Package {
 	t.Helper()
-	pkgs, err := Load("../..")
+	pkgs, err := loadOnce()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -53,76 +54,6 @@ func TestIdle(t *testing.T) {
 	do(t, c, &wire.Request{Method: "GET", Path: "/"}, 200)
 	if u := usage(t, s); u.RSS > 60*mib {
 		t.Errorf("an idle server on an empty store takes %d MiB, want at most 60", u.RSS/mib)
-	}
-}
-
-// TestStart measures start-up on an empty folder and on one that was killed with data in it.
-func TestStart(t *testing.T) {
-	s, target := start(t, harness.Options{})
-	c := &wire.Client{Target: target}
-	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
-	for i := range 500 {
-		do(t, c, &wire.Request{Method: "PUT", Path: fmt.Sprintf("/%s/%d", bucket, i), Body: harness.Bytes(uint64(i), 1000*(i%150))}, 200)
-	}
-	c.Close()
-	var best time.Duration
-	for try := 0; try < 5 || try < 25 && best > time.Second; try++ { // the best of a few: other work on the machine is not ours to measure
-		s.Kill()
-		begin := time.Now()
-		if err := s.Start(); err != nil {
-			t.Fatal(err)
-		}
-		if took := time.Since(begin); best == 0 || took < best {
-			best = took
-		}
-	}
-	t.Logf("started after kill -9 in %v", best)
-	if best > time.Second {
-		t.Errorf("start takes %v, want less than a second", best)
-	}
-}
-
-// TestLargeTransfers moves 32 large objects at once, in every form of upload, and reads them back at once.
-func TestLargeTransfers(t *testing.T) {
-	const clients, size, limit = 32, 64 * mib, 300
-	body := harness.Bytes(1, size)
-	hash := wire.Hash(body)
-	for _, tls := range []bool{false, true} {
-		t.Run(fmt.Sprintf("tls %v", tls), func(t *testing.T) {
-			s, target := start(t, harness.Options{TLS: tls})
-			c := &wire.Client{Target: target}
-			defer c.Close()
-			do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
-
-			var wg sync.WaitGroup
-			for i := range clients {
-				wg.Go(func() {
-					r := &wire.Request{Method: "PUT", Path: fmt.Sprintf("/%s/%d", bucket, i), Body: body, SHA256: hash}
-					if i%2 == 1 {
-						r.SHA256 = wire.UnsignedPayload
-					}
-					if err := upload(target, r); err != nil {
-						t.Errorf("upload %d: %v", i, err)
-					}
-				})
-			}
-			wg.Wait()
-			up := usage(t, s)
-			for i := range clients {
-				wg.Go(func() {
-					r := &wire.Request{Method: "GET", Path: fmt.Sprintf("/%s/%d", bucket, i%8)}
-					if err := target.Stream(r, func(status int, got io.Reader) error { return same(status, got, body) }); err != nil {
-						t.Errorf("download %d: %v", i, err)
-					}
-				})
-			}
-			wg.Wait()
-			down := usage(t, s)
-			t.Logf("peak memory %d MiB after uploads, %d MiB after downloads", up.PeakRSS/mib, down.PeakRSS/mib)
-			if down.PeakRSS > limit*mib {
-				t.Errorf("peak memory %d MiB, want at most %d", down.PeakRSS/mib, limit)
-			}
-		})
 	}
 }
 
@@ -240,8 +171,14 @@ func TestDrain(t *testing.T) {
 			}
 		})
 	}
-	time.Sleep(700 * time.Millisecond)
-	ctx, cancel := context.WithTimeout(context.Background(), 25*time.Second)
+	testutil.Eventually(t, "eight uploads are acknowledged", func() bool {
+		count := 0
+		for range acked.Range {
+			count++
+		}
+		return count >= 8
+	})
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	begin := time.Now()
 	if err := s.Stop(ctx); err != nil {

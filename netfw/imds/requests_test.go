@@ -16,6 +16,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // What is asked and answered, as the pages "Instance metadata categories" and "Use the Instance Metadata Service" of the EC2
@@ -252,7 +254,7 @@ func TestSlowGuest(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		_ = c.SetReadDeadline(time.Now().Add(10 * time.Second))
+		_ = c.SetReadDeadline(time.Now().Add(testutil.Timeout))
 		r, err := http.ReadResponse(bufio.NewReader(c), nil)
 		if err != nil || r.StatusCode != 200 || !r.Close {
 			t.Fatalf("connection %d: %v %v", k, r, err)

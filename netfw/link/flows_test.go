@@ -1,3 +1,5 @@
+//go:build system
+
 package link_test
 
 import (

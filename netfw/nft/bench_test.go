@@ -1,3 +1,5 @@
+//go:build system
+
 package nft
 
 import (
@@ -36,15 +38,6 @@ func addr(k int) netip.Addr {
 	var b [4]byte
 	binary.BigEndian.PutUint32(b[:], 10<<24+uint32(k)+10)
 	return netip.AddrFrom4(b)
-}
-
-// tenRules are ten rules that differ with k.
-func tenRules(k int) []Rule {
-	rules := make([]Rule, 0, 10)
-	for r := range 10 {
-		rules = append(rules, Rule{Protocol: TCP, From: 1000 + r, To: 1000 + r + k%100, CIDR: netip.MustParsePrefix("10.0.0.0/8")})
-	}
-	return rules
 }
 
 // crowd is a firewall of many taps: each has a group of its own with ten rules, and all are in one.

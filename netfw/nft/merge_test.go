@@ -77,3 +77,12 @@ func TestMerge(t *testing.T) {
 func rule4(protocol, from, to int, block string) Rule {
 	return Rule{Protocol: protocol, From: from, To: to, CIDR: netip.MustParsePrefix(block)}
 }
+
+// tenRules are ten rules that differ with k.
+func tenRules(k int) []Rule {
+	rules := make([]Rule, 0, 10)
+	for r := range 10 {
+		rules = append(rules, Rule{Protocol: TCP, From: 1000 + r, To: 1000 + r + k%100, CIDR: netip.MustParsePrefix("10.0.0.0/8")})
+	}
+	return rules
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api/accesslog"
 )
 
@@ -83,7 +84,7 @@ func TestFullBatchGoesAtOnce(t *testing.T) {
 	defer l.Close(context.Background())
 	l.Add(logTo("small"), time.Now(), []byte("a\n"))
 	l.Add(logTo("full"), time.Now(), []byte("12345678\n"))
-	for deadline := time.Now().Add(10 * time.Second); s.of("full") == ""; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(testutil.Timeout); s.of("full") == ""; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("a full batch waits")
 		}

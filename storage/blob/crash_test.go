@@ -13,12 +13,13 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
 var (
-	crashSeed   = flag.Uint64("crash.seed", 0, "seed of the crash test; 0 picks one")
+	crashSeed   = flag.Uint64("crash.seed", 0, "seed of the crash test; 0 is the default of the tier")
 	crashRounds = flag.Int("crash.rounds", 24, "crashes of the crash test")
 )
 
@@ -129,15 +130,11 @@ func (l *ledger) work(ctx context.Context, d *blob.Device, seed uint64) (wait fu
 // TestCrash cuts the power at random moments and continues with the remaining data. Random parts of the unsynced data
 // survive.
 func TestCrash(t *testing.T) {
-	seed := *crashSeed
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
+	seed := testutil.Seed(t, *crashSeed)
 	rounds := *crashRounds
 	if raceEnabled || testing.Short() {
 		rounds = (rounds + 2) / 3
 	}
-	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	fs := vfs.NewCrashableMem()
 	l := newLedger()

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/repair"
@@ -118,7 +119,7 @@ func (tr *traffic) remove(rng *rand.Rand) {
 // passClean waits for a replicator pass that found everything in place.
 func (mc *machine) passClean(what string) {
 	mc.t.Helper()
-	deadline := time.Now().Add(30 * time.Second)
+	deadline := time.Now().Add(testutil.Timeout)
 	for {
 		res, err := mc.rep.ReplicateOnce(mc.ctx)
 		must(mc.t, err)
@@ -160,7 +161,7 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 		return fmt.Sprint("weight ", pick.ID)
 	case 2:
 		mc.change(func(b *ring.Builder) error { return b.Drain(pick.ID) })
-		deadline := time.Now().Add(30 * time.Second)
+		deadline := time.Now().Add(testutil.Timeout)
 		for {
 			_, err := mc.m.RemoveDevice(mc.ctx, pick.ID, false)
 			if err == nil {

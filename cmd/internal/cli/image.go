@@ -128,7 +128,7 @@ func openImage(ctx context.Context, source string) (io.ReadCloser, error) {
 }
 
 func (p *program) imageTiny() *cobra.Command {
-	var dir string
+	var dir, cmdline string
 	c := &cobra.Command{
 		Use:   "tiny",
 		Short: "Build a small Linux image from Debian packages, make it a public machine image, and print its id",
@@ -148,11 +148,13 @@ unless it is one already. It boots in seconds, knows ssh, user data and instance
 				if err != nil {
 					return err
 				}
+				built.Cmdline = strings.TrimSpace(built.Cmdline + " " + cmdline)
 				return p.addTiny(ctx, cl, built)
 			})
 		},
 	}
 	c.Flags().StringVar(&dir, "dir", "", "`folder` to build in, kept for the next time; in the user's cache when not given")
+	c.Flags().StringVar(&cmdline, "cmdline", "", "additional `arguments` of the kernel, if the image is new")
 	return c
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // The admin listener answers whoever reaches it, so one address may not take all that the process has for it.
@@ -58,6 +59,11 @@ func TestReadyNamesDevicesAway(t *testing.T) {
 	r := start(t, c)
 	admin := adminapi.NewClient(func(ctx context.Context) (net.Conn, error) { return datadir.DialAdmin(ctx, c.Data[0]) })
 	defer admin.Close()
+	testutil.Eventually(t, "the server is ready", func() bool {
+		resp := testutil.MustGet(http.Get(r.Info().Admin + "/readyz"))(t)
+		defer resp.Body.Close()
+		return resp.StatusCode == http.StatusOK
+	})
 	for _, step := range []struct {
 		verb string
 		away bool

@@ -24,6 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // Whatever a server started must have ended with it. fasthttp keeps one clock for the process, and the sweeper of a
@@ -298,7 +299,7 @@ func TestKeyIsLookedUpBeforeTheBody(t *testing.T) {
 		fmt.Fprintf(c, "POST / HTTP/1.1\r\nHost: a\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 1000000\r\nX-Amz-Date: %s\r\n"+
 			"Authorization: AWS4-HMAC-SHA256 Credential=AKIDOFNOBODY00000001/%s/us-east-1/%s/aws4_request, SignedHeaders=host;x-amz-date, Signature=%s\r\n\r\n%s",
 			now.Format("20060102T150405Z"), now.Format("20060102"), service, strings.Repeat("0", 64), strings.Repeat("x", 10_000))
-		_ = c.SetDeadline(time.Now().Add(20 * time.Second))
+		_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 		answer, err := io.ReadAll(c)
 		if !strings.Contains(string(answer), want) {
 			t.Errorf("%s answers %v %s", service, err, answer)

@@ -1,4 +1,4 @@
-"""Rules of the Recycle Bin and what they retain. Prints the ids of a volume, a snapshot and an image that it leaves there."""
+"""Rules of the Recycle Bin and what they retain."""
 import boto3
 from botocore.exceptions import ClientError
 
@@ -74,4 +74,3 @@ refused("ConflictException", rbin.update_rule, Identifier=rule, RetentionPeriod=
 assert rbin.unlock_rule(Identifier=rule)["LockState"] == "pending_unlock"
 refused("ConflictException", rbin.delete_rule, Identifier=rule)
 refused("ConflictException", rbin.lock_rule, Identifier=rule, LockConfiguration=lock(7))
-print(volume, snapshot, image)

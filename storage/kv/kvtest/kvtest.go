@@ -22,6 +22,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -44,7 +45,7 @@ const patience = 5 * time.Minute
 type Flags struct {
 	Crashes  int   // power failures in RunCrash
 	Programs int   // programs in RunModel
-	Seed     int64 // 0 chooses a random one
+	Seed     int64 // 0 is the default of the tier; see testutil.Seed
 }
 
 // AddFlags registers the flags -kv.crashes, -kv.programs and -kv.seed.
@@ -52,18 +53,11 @@ func AddFlags(fs *flag.FlagSet) *Flags {
 	f := &Flags{}
 	fs.IntVar(&f.Crashes, "kv.crashes", 25, "power cuts of the crash suite")
 	fs.IntVar(&f.Programs, "kv.programs", 20, "random programs of the model suite")
-	fs.Int64Var(&f.Seed, "kv.seed", 0, "seed of the random suites, 0 draws one")
+	fs.Int64Var(&f.Seed, "kv.seed", 0, "seed of the random suites, 0 is the default of the tier")
 	return f
 }
 
-func (f *Flags) seed(t testing.TB) uint64 {
-	s := uint64(f.Seed)
-	if s == 0 {
-		s = uint64(time.Now().UnixNano())
-	}
-	t.Logf("replay with -kv.seed=%d", s)
-	return s
-}
+func (f *Flags) seed(t testing.TB) uint64 { return testutil.Seed(t, uint64(f.Seed)) }
 
 // Run runs the tests of the interface.
 func Run(t *testing.T, open Engine) {

@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
@@ -311,7 +312,7 @@ func TestPressure(t *testing.T) {
 	st := open(t, cfg)
 	fsys.broken.Store(true)
 	value := strings.Repeat("v", 16<<10)
-	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 	defer cancel()
 	n := 0
 	for ; st.Usage().Stalls == 0; n++ {

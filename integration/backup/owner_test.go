@@ -1,0 +1,43 @@
+//go:build system
+
+package backup
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+)
+
+// Root may back up a server of another user while it runs. On the folder of a stopped one it would leave files that the server cannot link
+// into its snapshots, so that later backups lacked what is in them.
+func TestStoppedServerOfAnotherUser(t *testing.T) {
+	s := harness.Start(t, harness.Options{Alone: true})
+	const user = 65534
+	place := filepath.Join(t.TempDir(), "backups")
+	_, err := aureole(t, nil, "backup", place, "--data", s.Data[0], "--keys", "none")
+	must(t, err)
+	must(t, s.Stop(t.Context()))
+	names := func() (all []string) {
+		must(t, filepath.WalkDir(s.Data[0], func(path string, e fs.DirEntry, err error) error {
+			all = append(all, path)
+			return errors.Join(err, os.Lchown(path, user, user))
+		}))
+		return all
+	}
+	before := names()
+	for _, args := range [][]string{{"backup", place, "--data", s.Data[0], "--keys", "none"}, {"repair", s.Data[0]}} {
+		if out, err := aureole(t, nil, args...); err == nil || !strings.Contains(out, "belongs to user 65534") || !strings.Contains(out, "run it as the user that owns the folder") {
+			t.Errorf("%s: %v %s", args[0], err, out)
+		}
+	}
+	if after := names(); !slices.Equal(after, before) {
+		t.Errorf("files are %q, were %q", after, before)
+	}
+	must(t, s.Start())
+}

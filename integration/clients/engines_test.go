@@ -1,0 +1,15 @@
+//go:build long
+
+package clients
+
+import (
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+)
+
+// TestDataEngines drives the clients under data engines, written in C++ and Rust.
+func TestDataEngines(t *testing.T) {
+	s := harness.ForClients(t, false)
+	runCases(t, harness.Command{Path: harness.Tool(t, "python-long"), Args: []string{"python/engines.py"}, Env: s.AWSEnv()})
+}

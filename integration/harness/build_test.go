@@ -1,0 +1,76 @@
+package harness
+
+import (
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+)
+
+// sandbox is a copy of the module in which the server is testdata/server, a program that only reports ready. The
+// copy has the real harness, and one test that starts the server.
+type sandbox struct {
+	t    *testing.T
+	root string
+}
+
+func newSandbox(t *testing.T) sandbox {
+	s := sandbox{t, t.TempDir()}
+	for to, from := range map[string]string{
+		"integration/harness":  ".",
+		"integration/testutil": "../testutil",
+		"integration/probe":    "testdata/probe",
+		"cmd/aureole":          "testdata/server",
+	} {
+		CopyTree(t, filepath.Join(s.root, to), from)
+	}
+	for _, name := range []string{"go.mod", "go.sum"} {
+		s.write(name, string(testutil.MustGet(os.ReadFile("../../"+name))(t)))
+	}
+	s.write("bin/test/aureole.lock", "")
+	return s
+}
+
+func (s sandbox) write(name, text string) {
+	name = filepath.Join(s.root, name)
+	testutil.Must(s.t, os.MkdirAll(filepath.Dir(name), 0o755))
+	testutil.Must(s.t, os.WriteFile(name, []byte(text), 0o644))
+}
+
+// age sets the times of all files. Go caches no result of a test that has read a file which is only seconds old.
+func (s sandbox) age() {
+	old := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	testutil.Must(s.t, filepath.WalkDir(s.root, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		return os.Chtimes(path, old, old)
+	}))
+}
+
+// goTest runs the test of the sandbox and checks that the output contains want.
+func (s sandbox) goTest(when, want string, env ...string) {
+	s.t.Helper()
+	cmd := exec.Command("go", "test", "-trimpath", "-vet=off", "./integration/probe")
+	cmd.Dir = s.root
+	cmd.Env = append(os.Environ(), "GOFLAGS=", "CGO_ENABLED=0", "AUREOLE_TEST_BINARY=", "AUREOLE_TEST_RACE=",
+		"AUREOLE_TEST_CLUSTER=", "AUREOLE_TEST_ANSWERS=")
+	cmd.Env = append(cmd.Env, env...)
+	if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), want) {
+		s.t.Fatalf("go test %s printed\n%s\nwant %q", when, out, want)
+	}
+}
+
+func TestBrokenServerIsNotReportedFromTheCache(t *testing.T) {
+	s := newSandbox(t)
+	s.age()
+	s.goTest("with a working server", "ok  \t")
+	s.goTest("without a change", "(cached)")
+	s.write("cmd/aureole/main.go", "package main\n\nfunc main() {}\n")
+	s.goTest("with a server that exits at once", "server exited before it was ready")
+}

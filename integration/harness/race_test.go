@@ -1,0 +1,13 @@
+//go:build system
+
+package harness
+
+import "testing"
+
+// The test of the sandbox kills the first server, so only the log tells of the race, and no exit status.
+func TestDataRaceInAKilledServerFailsTheTest(t *testing.T) {
+	s := newSandbox(t)
+	s.goTest("with a server that has no race", "ok  \t", "AUREOLE_TEST_RACE=1")
+	s.goTest("with a race in the first server", `the server's log shows "WARNING: DATA RACE"`,
+		"AUREOLE_TEST_RACE=1", "PLANT_RACE="+t.TempDir()+"/planted")
+}

@@ -1,0 +1,84 @@
+//go:build long
+
+package memory
+
+import (
+	"fmt"
+	"io"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/wire"
+)
+
+// TestStart measures start-up on an empty folder and on one that was killed with data in it.
+func TestStart(t *testing.T) {
+	s, target := start(t, harness.Options{})
+	c := &wire.Client{Target: target}
+	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
+	for i := range 500 {
+		do(t, c, &wire.Request{Method: "PUT", Path: fmt.Sprintf("/%s/%d", bucket, i), Body: harness.Bytes(uint64(i), 1000*(i%150))}, 200)
+	}
+	c.Close()
+	var best time.Duration
+	for try := 0; try < 5 || try < 25 && best > time.Second; try++ { // the best of a few: other work on the machine is not ours to measure
+		s.Kill()
+		begin := time.Now()
+		if err := s.Start(); err != nil {
+			t.Fatal(err)
+		}
+		if took := time.Since(begin); best == 0 || took < best {
+			best = took
+		}
+	}
+	t.Logf("started after kill -9 in %v", best)
+	if best > time.Second {
+		t.Errorf("start takes %v, want less than a second", best)
+	}
+}
+
+// TestLargeTransfers moves 32 large objects at once, in every form of upload, and reads them back at once.
+func TestLargeTransfers(t *testing.T) {
+	const clients, size, limit = 32, 64 * mib, 300
+	body := harness.Bytes(1, size)
+	hash := wire.Hash(body)
+	for _, tls := range []bool{false, true} {
+		t.Run(fmt.Sprintf("tls %v", tls), func(t *testing.T) {
+			s, target := start(t, harness.Options{TLS: tls})
+			c := &wire.Client{Target: target}
+			defer c.Close()
+			do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
+
+			var wg sync.WaitGroup
+			for i := range clients {
+				wg.Go(func() {
+					r := &wire.Request{Method: "PUT", Path: fmt.Sprintf("/%s/%d", bucket, i), Body: body, SHA256: hash}
+					if i%2 == 1 {
+						r.SHA256 = wire.UnsignedPayload
+					}
+					if err := upload(target, r); err != nil {
+						t.Errorf("upload %d: %v", i, err)
+					}
+				})
+			}
+			wg.Wait()
+			up := usage(t, s)
+			for i := range clients {
+				wg.Go(func() {
+					r := &wire.Request{Method: "GET", Path: fmt.Sprintf("/%s/%d", bucket, i%8)}
+					if err := target.Stream(r, func(status int, got io.Reader) error { return same(status, got, body) }); err != nil {
+						t.Errorf("download %d: %v", i, err)
+					}
+				})
+			}
+			wg.Wait()
+			down := usage(t, s)
+			t.Logf("peak memory %d MiB after uploads, %d MiB after downloads", up.PeakRSS/mib, down.PeakRSS/mib)
+			if down.PeakRSS > limit*mib {
+				t.Errorf("peak memory %d MiB, want at most %d", down.PeakRSS/mib, limit)
+			}
+		})
+	}
+}
