@@ -21,7 +21,6 @@
 // This package knows nothing of accounts, subnets, images, volumes and the control plane. A disk is a file or an NBD
 // export, and a network interface is the name of a tap device, whatever made them.
 //
-// Package libvirt implements the interface with libvirt, for real machines and for those of libvirt's test driver, which
-// run no guests. Package hypertest contains the tests that every driver must pass. Package image checks and makes disk
-// files.
+// Package libvirt implements the interface with libvirt and QEMU, and package memory with VMs that run no guests.
+// Package hypertest contains the tests that every driver must pass. Package image checks and makes disk files.
 package hypervisor

@@ -21,7 +21,7 @@ var (
 	ErrUnavailable = errors.New("hypervisor: unavailable")
 	// ErrNoCapacity means that the host has too little memory or disk space for the machine.
 	ErrNoCapacity = errors.New("hypervisor: out of capacity")
-	// ErrUnsupported means that the driver does not have this function. The test driver has no console, for example.
+	// ErrUnsupported means that the driver does not have this function. The in-memory driver has no console, for example.
 	ErrUnsupported = errors.New("hypervisor: not supported by this driver")
 )
 
@@ -250,7 +250,7 @@ type Accel string
 const (
 	AccelKVM  Accel = "kvm"  // by the processor, with hardware virtualisation
 	AccelTCG  Accel = "tcg"  // by the emulator, about 20 times slower
-	AccelNone Accel = "none" // not at all: libvirt's test driver
+	AccelNone Accel = "none" // not at all: the in-memory driver
 )
 
 // Stats is the resource usage of a machine since it was started.

@@ -16,15 +16,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
-	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
+	"github.com/aureole-cloud/aureole/hypervisor/memory"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// host is a cloud of one host, whose machines are those of libvirt's test driver.
+// host is a cloud of one host, whose machines are those of the in-memory driver.
 type host struct {
 	*testing.T
 	compute *compute.Service
@@ -125,10 +124,7 @@ func newHost(t *testing.T, parallel int) *host {
 	h.image = img.ID
 
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	driver, err := libvirt.Open(ctx, libvirt.Config{URI: libvirt.Test, Owner: ids.New(ids.Instance), Log: log})
-	if err != nil {
-		t.Fatalf("%v\nThe test needs libvirtd: run \"make setup\" as root.", err)
-	}
+	driver := memory.NewHost().Driver("host-1")
 	t.Cleanup(func() { h.must(driver.Close()) })
 	h.driver = &slowStarts{Driver: driver, begun: make(chan string, 100), let: make(chan struct{})}
 	h.config = agent.Config{

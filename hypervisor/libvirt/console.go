@@ -16,12 +16,9 @@ import (
 
 // Console opens the serial console of a machine; see hypervisor.Driver.
 func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, error) {
-	if d.test {
-		return nil, fmt.Errorf("console %s: %w: test instances have none", name, hypervisor.ErrUnsupported)
-	}
 	path := ""
 	err := d.on(ctx, "console", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		v, err := d.views(l, dom)
+		v, err := readViews(l, dom)
 		if err != nil {
 			return err
 		}

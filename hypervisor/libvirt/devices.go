@@ -23,7 +23,7 @@ type views struct {
 	next, now *lx.Domain
 }
 
-func (d *Driver) views(l *lv.Libvirt, dom lv.Domain) (v views, err error) {
+func readViews(l *lv.Libvirt, dom lv.Domain) (v views, err error) {
 	m, err := machine(l, dom)
 	if err != nil {
 		return v, err
@@ -31,7 +31,7 @@ func (d *Driver) views(l *lv.Libvirt, dom lv.Domain) (v views, err error) {
 	if v.next, err = inactive(l, dom); err != nil {
 		return v, err
 	}
-	if m.State.On() && !d.test { // the test driver can only change the next start
+	if m.State.On() {
 		v.now, err = live(l, dom)
 	}
 	return v, err
@@ -67,7 +67,7 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 		return fmt.Errorf("attach disk to %s: %w: %w", name, hypervisor.ErrInvalid, err)
 	}
 	return d.on(ctx, "attach disk to", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		v, err := d.views(l, dom)
+		v, err := readViews(l, dom)
 		if err != nil {
 			return err
 		}
@@ -105,10 +105,6 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 			return err
 		}
 		x := diskXML(disk, target)
-		if d.test {
-			v.next.Devices.Disks = append(v.next.Devices.Disks, x)
-			return redefine(l, v.next)
-		}
 		text, err := x.Marshal()
 		if err != nil {
 			return err
@@ -123,7 +119,7 @@ func (d *Driver) AttachNIC(ctx context.Context, name string, nic *hypervisor.NIC
 		return fmt.Errorf("attach interface to %s: %w: %w", name, hypervisor.ErrInvalid, err)
 	}
 	return d.on(ctx, "attach interface to", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		v, err := d.views(l, dom)
+		v, err := readViews(l, dom)
 		if err != nil {
 			return err
 		}
@@ -139,26 +135,13 @@ func (d *Driver) AttachNIC(ctx context.Context, name string, nic *hypervisor.NIC
 		if flags == 0 {
 			return nil
 		}
-		x := nicXML(nic, d.test)
-		if d.test {
-			v.next.Devices.Interfaces = append(v.next.Devices.Interfaces, x)
-			return redefine(l, v.next)
-		}
+		x := nicXML(nic)
 		text, err := x.Marshal()
 		if err != nil {
 			return err
 		}
 		return l.DomainAttachDeviceFlags(dom, text, uint32(flags))
 	})
-}
-
-func redefine(l *lv.Libvirt, x *lx.Domain) error {
-	text, err := x.Marshal()
-	if err != nil {
-		return err
-	}
-	_, err = l.DomainDefineXMLFlags(text, 0)
-	return err
 }
 
 // DetachDisk detaches a disk, and returns once the guest has released it.
@@ -174,9 +157,6 @@ func (d *Driver) DetachDisk(ctx context.Context, name, serial string) error {
 	}
 	return d.detach(ctx, "detach disk from", name, func(v views) (next, now string, err error) {
 		if x := findDisk(v.next, serial); x != nil {
-			if d.test {
-				dropDisk(v.next, serial)
-			}
 			if next, err = x.Marshal(); err != nil {
 				return "", "", err
 			}
@@ -195,35 +175,12 @@ func (d *Driver) DetachNIC(ctx context.Context, name, mac string) error {
 			if next, err = x.Marshal(); err != nil {
 				return "", "", err
 			}
-			if d.test {
-				dropNIC(v.next, mac)
-			}
 		}
 		if x := findNIC(v.now, mac); x != nil {
 			now, err = x.Marshal()
 		}
 		return next, now, err
 	})
-}
-
-func dropDisk(x *lx.Domain, serial string) {
-	kept := x.Devices.Disks[:0:0]
-	for _, disk := range x.Devices.Disks {
-		if disk.Serial != serial {
-			kept = append(kept, disk)
-		}
-	}
-	x.Devices.Disks = kept
-}
-
-func dropNIC(x *lx.Domain, mac string) {
-	kept := x.Devices.Interfaces[:0:0]
-	for _, nic := range x.Devices.Interfaces {
-		if nic.MAC == nil || !strings.EqualFold(nic.MAC.Address, mac) {
-			kept = append(kept, nic)
-		}
-	}
-	x.Devices.Interfaces = kept
 }
 
 // detach removes a device from both descriptions. find returns its XML in each of them, or an empty string if the device
@@ -233,7 +190,7 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 	for {
 		gone := false
 		err := d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
-			v, err := d.views(l, dom)
+			v, err := readViews(l, dom)
 			if err != nil {
 				return err
 			}
@@ -241,12 +198,7 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 			if err != nil {
 				return err
 			}
-			switch {
-			case next != "" && d.test:
-				if err := redefine(l, v.next); err != nil {
-					return err
-				}
-			case next != "":
+			if next != "" {
 				if err := l.DomainDetachDeviceFlags(dom, next, uint32(lv.DomainDeviceModifyConfig)); err != nil {
 					return err
 				}
@@ -302,11 +254,6 @@ func (d *Driver) ResizeDisk(ctx context.Context, name, serial string, size int64
 // LimitDisk sets the throughput limits of a disk.
 func (d *Driver) LimitDisk(ctx context.Context, name, serial string, limits hypervisor.Limits) error {
 	return d.onDisk(ctx, "limit disk of", name, serial, func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
-		if d.test {
-			disk := findDisk(v.next, serial)
-			disk.IOTune = &lx.DomainDiskIOTune{TotalIopsSec: limits.IOPS, TotalBytesSec: limits.Bytes}
-			return redefine(l, v.next)
-		}
 		flags := lv.DomainAffectConfig
 		if v.now != nil {
 			flags |= lv.DomainAffectLive
@@ -320,7 +267,7 @@ func (d *Driver) LimitDisk(ctx context.Context, name, serial string, limits hype
 
 func (d *Driver) onDisk(ctx context.Context, op, name, serial string, fn func(*lv.Libvirt, lv.Domain, views, string) error) error {
 	return d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
-		v, err := d.views(l, dom)
+		v, err := readViews(l, dom)
 		if err != nil {
 			return err
 		}

@@ -1,5 +1,5 @@
 // Package libvirt implements hypervisor.Driver with libvirt, through the local socket of its daemon. It runs QEMU
-// machines, with KVM or without (qemu:///system), and machines without guests in libvirt's test driver (test:///default).
+// VMs (qemu:///system), with KVM or without.
 //
 // The process needs access to libvirtd's socket. To give the emulator's user access to folders, it must run as root. The
 // package never starts, stops or configures the daemon.

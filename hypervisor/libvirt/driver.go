@@ -17,19 +17,11 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// The connection URIs.
-const (
-	QEMU = "qemu:///system"
-	Test = "test:///default"
-)
-
 // DefaultSocket is the socket of libvirtd, or of the proxy in front of virtqemud.
 const DefaultSocket = "/var/run/libvirt/libvirt-sock"
 
 // Config holds the settings of a Driver. The zero value of a field means its default.
 type Config struct {
-	// URI is QEMU (the default) or Test.
-	URI string
 	// Socket is the daemon's UNIX socket.
 	Socket string
 	// Owner identifies the machines of this driver. It is required. Drivers with different owners can use the same daemon
@@ -51,12 +43,6 @@ type Config struct {
 }
 
 func (c Config) withDefaults() (Config, error) {
-	if c.URI == "" {
-		c.URI = QEMU
-	}
-	if c.URI != QEMU && c.URI != Test {
-		return c, fmt.Errorf("libvirt: URI %q: want %s or %s", c.URI, QEMU, Test)
-	}
 	if c.Owner == "" || len(c.Owner) > 128 || strings.ContainsFunc(c.Owner, func(r rune) bool { return r < '!' || r > '~' }) {
 		return c, fmt.Errorf("libvirt: owner %q: 1 to 128 visible ASCII characters", c.Owner)
 	}
@@ -89,7 +75,6 @@ func (c Config) withDefaults() (Config, error) {
 // Driver implements hypervisor.Driver with one libvirt daemon.
 type Driver struct {
 	cfg  Config
-	test bool
 	host host // set by Open and never changed
 	pool *pool
 	hub  *hub
@@ -111,7 +96,7 @@ func Open(ctx context.Context, cfg Config) (*Driver, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &Driver{cfg: cfg, test: cfg.URI == Test}
+	d := &Driver{cfg: cfg}
 	d.mu.owned, d.mu.mine = map[lv.UUID]string{}, map[string]lv.Domain{}
 	d.mu.consoles = map[string]*console{}
 	d.pool = newPool(cfg)
@@ -264,10 +249,8 @@ func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.D
 
 // Undefine removes the definition of a machine that is off.
 func (d *Driver) Undefine(ctx context.Context, name string) error {
-	flags := lv.DomainUndefineManagedSave | lv.DomainUndefineSnapshotsMetadata
-	if !d.test {
-		flags |= lv.DomainUndefineNvram | lv.DomainUndefineCheckpointsMetadata
-	}
+	flags := lv.DomainUndefineManagedSave | lv.DomainUndefineSnapshotsMetadata | lv.DomainUndefineNvram |
+		lv.DomainUndefineCheckpointsMetadata
 	err := d.on(ctx, "undefine", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		m, err := machine(l, dom)
 		if err != nil {
@@ -284,11 +267,9 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 	if err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err
 	}
-	if !d.test {
-		// libvirt writes a definition under this name and renames it without a sync, so a power cut can leave it. No call removes
-		// it, and it does no harm if this fails.
-		_ = os.Remove(filepath.Join("/etc/libvirt/qemu", filepath.Base(name)+".xml.new"))
-	}
+	// libvirt writes a definition under this name and renames it without a sync, so a power cut can leave it. No call removes
+	// it, and it does no harm if this fails.
+	_ = os.Remove(filepath.Join("/etc/libvirt/qemu", filepath.Base(name)+".xml.new"))
 	return nil
 }
 

@@ -81,7 +81,7 @@ func pathOf(s *lx.DomainDiskSource) string {
 // FreezeDisks puts new layers on disks; see hypervisor.Driver.
 func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hypervisor.Disk) error {
 	return d.on(ctx, "freeze disks of", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		v, err := d.views(l, dom)
+		v, err := readViews(l, dom)
 		if err != nil {
 			return err
 		}

@@ -28,12 +28,12 @@ import (
 
 // Tests of drivers need libvirtd, qemu and root; "make setup-system" sees to the former.
 
-func open(t *testing.T, uri, owner string) hypervisor.Driver {
+func open(t *testing.T, owner string) hypervisor.Driver {
 	t.Helper()
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	d, err := libvirt.Open(ctx, libvirt.Config{URI: uri, Owner: owner, Log: log})
+	d, err := libvirt.Open(ctx, libvirt.Config{Owner: owner, Log: log})
 	if err != nil {
 		t.Fatalf("%v\nThe tests need libvirtd: run \"make setup-system\" as root.", err)
 	}
@@ -74,7 +74,7 @@ func newDisk(t *testing.T, dir, serial string, size int64) *hypervisor.Disk {
 func TestDriverQEMU(t *testing.T) {
 	t.Parallel()
 	s := hypertest.Suite{
-		Open: func(t *testing.T, owner string) hypervisor.Driver { return open(t, libvirt.QEMU, owner) },
+		Open: func(t *testing.T, owner string) hypervisor.Driver { return open(t, owner) },
 		Spec: func(t *testing.T, name, dir string) *hypervisor.Spec {
 			img, err := tiny()
 			if err != nil {
@@ -127,7 +127,7 @@ func TestUndefineAfterPowerCut(t *testing.T) {
 	if err := os.WriteFile(left, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	d := open(t, libvirt.QEMU, "test-"+name)
+	d := open(t, "test-"+name)
 	defer d.Close()
 	if err := d.Undefine(t.Context(), name); err != nil {
 		t.Error(err)
@@ -135,14 +135,4 @@ func TestUndefineAfterPowerCut(t *testing.T) {
 	if os.Remove(left) == nil {
 		t.Errorf("%s is left", left)
 	}
-}
-
-func TestDriverTest(t *testing.T) {
-	t.Parallel()
-	s := hypertest.Suite{
-		Open: func(t *testing.T, owner string) hypervisor.Driver { return open(t, libvirt.Test, owner) },
-		Spec: func(t *testing.T, name, dir string) *hypervisor.Spec { return spec(name, dir) },
-		Disk: newDisk,
-	}
-	s.Run(t)
 }

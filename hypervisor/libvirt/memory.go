@@ -29,9 +29,6 @@ const savedMemory = "memory-backend=saved"
 
 // Save writes the state of a machine to w; see hypervisor.Driver.
 func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
-	if d.test {
-		return fmt.Errorf("save %s: %w: test instances have no memory", name, hypervisor.ErrUnsupported)
-	}
 	if err := d.pauseForSave(ctx, name); err != nil {
 		return err
 	}
@@ -40,9 +37,6 @@ func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
 
 // Migrate writes the state of a machine to w while it runs; see hypervisor.Driver.
 func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
-	if d.test {
-		return fmt.Errorf("migrate %s: %w: test instances have no memory", name, hypervisor.ErrUnsupported)
-	}
 	var text string
 	err := d.on(ctx, "save", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		x, err := live(l, dom)

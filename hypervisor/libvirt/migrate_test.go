@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
-	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
 )
 
 // countingSector is a boot sector that counts in a register and in 112 pages. It prints "." now and then, or "X" once they differ.
@@ -54,7 +53,7 @@ func TestMigrationLosesNoWrite(t *testing.T) {
 	must(os.WriteFile(filepath.Join(dir, "disk"), disk, 0o600))
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	d := open(t, libvirt.QEMU, fmt.Sprintf("test-move-%08x", rand.Uint32()))
+	d := open(t, fmt.Sprintf("test-move-%08x", rand.Uint32()))
 	defer d.Close()
 	must(d.Prepare(ctx, dir))
 	s := spec(fmt.Sprintf("move-%08x", rand.Uint32()), dir)

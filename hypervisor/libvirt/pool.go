@@ -122,7 +122,7 @@ func (c *connection) get() (*lv.Libvirt, error) {
 	limit := time.AfterFunc(dialLimit, c.cut)
 	defer limit.Stop()
 	l := lv.NewWithDialer(c)
-	err := l.ConnectToURI(lv.ConnectURI(c.cfg.URI))
+	err := l.ConnectToURI(lv.QEMUSystem)
 	if err == nil {
 		_, err = l.ConnectGetLibVersion()
 	}

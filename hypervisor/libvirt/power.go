@@ -21,12 +21,6 @@ func (d *Driver) Start(ctx context.Context, name string) error {
 		if err != nil || m.State.On() {
 			return err
 		}
-		if d.test { // it cannot start a domain paused, but has no guest that could run
-			if err := l.DomainCreate(dom); err != nil {
-				return startError(l, dom, err)
-			}
-			return l.DomainSuspend(dom)
-		}
 		_, err = l.DomainCreateWithFlags(dom, uint32(lv.DomainStartPaused))
 		return startError(l, dom, err)
 	})
@@ -108,9 +102,6 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 			return d.Destroy(ctx, name) // no guest could react to a request
 		case m.State == hypervisor.StateRunning:
 			err := d.on(ctx, "stop", name, func(l *lv.Libvirt, dom lv.Domain) error {
-				if d.test {
-					return l.DomainShutdown(dom)
-				}
 				return l.DomainShutdownFlags(dom, lv.DomainShutdownAcpiPowerBtn)
 			})
 			if err != nil && !errors.Is(err, hypervisor.ErrState) && !errors.Is(err, hypervisor.ErrNotFound) {
@@ -145,9 +136,6 @@ func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) e
 	}
 	if m.State != hypervisor.StateRunning && m.State != hypervisor.StatePaused {
 		return fmt.Errorf("reboot %s: %w: the machine is %s", name, hypervisor.ErrState, m.State)
-	}
-	if d.test {
-		return d.on(ctx, "reboot", name, func(l *lv.Libvirt, dom lv.Domain) error { return l.DomainReboot(dom, 0) })
 	}
 	if m.State == hypervisor.StatePaused || grace <= 0 {
 		return d.reset(ctx, name)

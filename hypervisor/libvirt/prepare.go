@@ -17,7 +17,7 @@ import (
 // Prepare lets the emulator's user traverse dir and the folders above it. It does the same as "setfacl -m u:USER:x", and
 // changes only folders that the user cannot traverse yet.
 func (d *Driver) Prepare(ctx context.Context, dir string) error {
-	if d.test || d.host.user == "" {
+	if d.host.user == "" {
 		return ctx.Err()
 	}
 	uid, gid, err := parseUser(d.host.user)
@@ -59,7 +59,7 @@ func (d *Driver) Share(ctx context.Context, file string) error {
 		return err
 	}
 	uid, gid := uint32(0), uint32(0)
-	if !d.test && d.host.user != "" {
+	if d.host.user != "" {
 		var err error
 		if uid, gid, err = parseUser(d.host.user); err != nil {
 			return fmt.Errorf("share %s: %w", file, err)

@@ -48,7 +48,7 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 			return err
 		}
 		h.version = "libvirt " + version(own)
-		if emulator, err := l.ConnectGetVersion(); err == nil && !d.test {
+		if emulator, err := l.ConnectGetVersion(); err == nil {
 			h.version, h.qemu = "qemu "+version(emulator)+", "+h.version, emulator
 		}
 		return nil
@@ -61,10 +61,6 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 		return h, fmt.Errorf("probe libvirt: read its capabilities: %w", err)
 	}
 	h.arch = caps.Host.CPU.Arch
-	if d.test {
-		h.virtType, h.accel, h.arch = "test", hypervisor.AccelNone, "i686"
-		return h, nil
-	}
 	kvm, tcg := false, false
 	for _, g := range caps.Guests {
 		if g.Arch.Name != h.arch || g.OSType != "hvm" {
@@ -144,10 +140,6 @@ func (d *Driver) Capacity(ctx context.Context) (hypervisor.Capacity, error) {
 	c := hypervisor.Capacity{
 		VCPUs: d.host.vcpus, Memory: d.host.memory, MemoryFree: d.host.memory,
 		Arch: d.host.arch, Accel: d.host.accel, Version: d.host.version,
-	}
-	if d.test {
-		c.Arch = "x86_64"
-		return c, ctx.Err()
 	}
 	free, err := availableMemory("/proc/meminfo")
 	if err != nil {

@@ -121,10 +121,11 @@ func TestReconnect(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // for all, on a machine with much else to do
 	defer cancel()
 	owner := fmt.Sprintf("test-reconnect-%08x", rand.Uint32())
-	keeper := open(t, libvirt.Test, owner) // the test driver forgets its machines when nobody is connected
+	keeper := open(t, owner) // connected without the proxy
 	defer keeper.Close()
 	name := fmt.Sprintf("reconnect-%08x", rand.Uint32())
-	s := spec(name, "/tmp")
+	s := spec(name, "")
+	s.ConsoleLog = ""
 	if err := keeper.Define(ctx, s); err != nil {
 		t.Fatal(err)
 	}
@@ -134,13 +135,13 @@ func TestReconnect(t *testing.T) {
 		}
 	}()
 	p := newProxy(t)
-	d, err := libvirt.Open(ctx, libvirt.Config{URI: libvirt.Test, Owner: owner, Socket: p.socket, CallLimit: time.Second})
+	d, err := libvirt.Open(ctx, libvirt.Config{Owner: owner, Socket: p.socket, CallLimit: 3 * time.Second})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
 	events := d.Watch(ctx)
-	if err := d.Start(ctx, name); err != nil {
+	if err := keeper.Start(ctx, name); err != nil { // this may take longer than the CallLimit
 		t.Fatal(err)
 	}
 	// What happens before the driver listens is told by a second word to list only.
@@ -216,45 +217,9 @@ func TestNoDaemon(t *testing.T) {
 	if !errors.Is(err, hypervisor.ErrUnavailable) {
 		t.Errorf("error %v, want %v", err, hypervisor.ErrUnavailable)
 	}
-	for _, bad := range []libvirt.Config{{}, {Owner: "a b"}, {Owner: "x", URI: "xen:///"}, {Owner: "x", Accel: "magic"}} {
+	for _, bad := range []libvirt.Config{{}, {Owner: "a b"}, {Owner: "x", Accel: "magic"}} {
 		if _, err := libvirt.Open(t.Context(), bad); err == nil {
 			t.Errorf("%+v was accepted", bad)
-		}
-	}
-}
-
-// BenchmarkLaunch defines and starts machines of the test driver, then lists them.
-func BenchmarkLaunch(b *testing.B) {
-	ctx := b.Context()
-	d, err := libvirt.Open(ctx, libvirt.Config{URI: libvirt.Test, Owner: fmt.Sprintf("bench-%08x", rand.Uint32())})
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer d.Close()
-	names := make(chan string, 1<<20)
-	b.SetParallelism(8)
-	b.RunParallel(func(pb *testing.PB) {
-		for pb.Next() {
-			name := fmt.Sprintf("bench-%016x", rand.Uint64())
-			if err := errors.Join(d.Define(ctx, spec(name, "/tmp")), d.Start(ctx, name), d.Resume(ctx, name)); err != nil {
-				b.Error(err)
-				return
-			}
-			names <- name
-		}
-	})
-	b.StopTimer()
-	begin := time.Now()
-	list, err := d.List(ctx)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "launches/s")
-	b.ReportMetric(float64(time.Since(begin).Microseconds())/float64(len(list)), "µs/listed")
-	close(names)
-	for name := range names {
-		if err := errors.Join(d.Destroy(ctx, name), d.Undefine(ctx, name)); err != nil {
-			b.Error(err)
 		}
 	}
 }

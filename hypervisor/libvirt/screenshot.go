@@ -27,11 +27,8 @@ const keyShift = 42
 
 // Screenshot returns a JPEG picture of the first display.
 func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte, error) {
-	if d.test {
-		return nil, fmt.Errorf("screenshot %s: %w: test instances have no display", name, hypervisor.ErrUnsupported)
-	}
 	err := d.on(ctx, "screenshot", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		v, err := d.views(l, dom)
+		v, err := readViews(l, dom)
 		switch {
 		case err != nil:
 			return err

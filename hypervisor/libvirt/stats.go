@@ -22,11 +22,6 @@ func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, erro
 		if !m.State.On() {
 			return fmt.Errorf("%w: the machine is off", hypervisor.ErrState)
 		}
-		if d.test {
-			_, _, _, _, cpu, err := l.DomainGetInfo(dom)
-			s.CPUTime = time.Duration(cpu)
-			return err
-		}
 		kinds := lv.DomainStatsCPUTotal | lv.DomainStatsBalloon | lv.DomainStatsBlock
 		records, err := l.ConnectGetAllDomainStats([]lv.Domain{dom}, uint32(kinds), 0)
 		if err != nil {

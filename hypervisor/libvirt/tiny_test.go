@@ -18,7 +18,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
-	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
 )
 
 // TestTinyImage boots the tiny image from its own disk, as an instance does: an overlay on a shared base, larger than the
@@ -36,7 +35,7 @@ func TestTinyImage(t *testing.T) {
 	defer os.RemoveAll(dir)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	d := open(t, libvirt.QEMU, fmt.Sprintf("test-tiny-%08x", rand.Uint32()))
+	d := open(t, fmt.Sprintf("test-tiny-%08x", rand.Uint32()))
 	defer d.Close()
 	if err := d.Prepare(ctx, dir); err != nil {
 		t.Fatal(err)
@@ -103,7 +102,7 @@ func TestTinyImage(t *testing.T) {
 	const total = "$(awk '/MemTotal/ {print int($2/1024)}' /proc/meminfo)"
 	balloon := func(kib string) {
 		t.Helper()
-		if out, err := exec.Command("virsh", "-c", libvirt.QEMU, "setmem", s.Name, kib, "--live").CombinedOutput(); err != nil {
+		if out, err := exec.Command("virsh", "-c", "qemu:///system", "setmem", s.Name, kib, "--live").CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/hypervisor"
-	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
 )
 
 // TestUnsignedUEFI starts what nobody signed from a disk that boots by UEFI: Secure Boot is off, as on EC2 for images that bring no keys
@@ -46,7 +45,7 @@ func TestUnsignedUEFI(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	d := open(t, libvirt.QEMU, fmt.Sprintf("test-uefi-%08x", rand.Uint32()))
+	d := open(t, fmt.Sprintf("test-uefi-%08x", rand.Uint32()))
 	defer d.Close()
 	if err := d.Prepare(ctx, dir); err != nil {
 		t.Fatal(err)

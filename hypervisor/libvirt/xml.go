@@ -45,7 +45,7 @@ func macOfAlias(alias string) string {
 	return strings.ReplaceAll(strings.TrimPrefix(alias, nicAlias), "-", ":")
 }
 
-// domainXML returns the XML description of a machine. The test driver gets the same, except for the domain type.
+// domainXML returns the XML description of a machine.
 func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 	marked, err := xml.Marshal(mark{Owner: d.cfg.Owner})
 	if err != nil {
@@ -83,9 +83,6 @@ func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 
 func (d *Driver) osXML(s *hypervisor.Spec) *lx.DomainOS {
 	os := &lx.DomainOS{Type: &lx.DomainOSType{Arch: d.host.arch, Machine: d.host.machine, Type: "hvm"}}
-	if d.test {
-		return os
-	}
 	os.SMBios = &lx.DomainSMBios{Mode: "sysinfo"}
 	switch {
 	case s.Boot.Kernel != "":
@@ -137,10 +134,7 @@ func (d *Driver) devicesXML(s *hypervisor.Spec) *lx.DomainDeviceList {
 		dev.Disks = append(dev.Disks, diskXML(&s.Disks[i], targetName(i)))
 	}
 	for i := range s.NICs {
-		dev.Interfaces = append(dev.Interfaces, nicXML(&s.NICs[i], d.test))
-	}
-	if d.test {
-		return dev
+		dev.Interfaces = append(dev.Interfaces, nicXML(&s.NICs[i]))
 	}
 	if s.ConsoleLog != "" {
 		port := uint(0)
@@ -263,7 +257,7 @@ func noRelabel() []lx.DomainDeviceSecLabel {
 	return []lx.DomainDeviceSecLabel{{Model: "dac", Relabel: "no"}}
 }
 
-func nicXML(n *hypervisor.NIC, test bool) lx.DomainInterface {
+func nicXML(n *hypervisor.NIC) lx.DomainInterface {
 	x := lx.DomainInterface{
 		MAC:    &lx.DomainInterfaceMAC{Address: strings.ToLower(n.MAC)},
 		Source: &lx.DomainInterfaceSource{Ethernet: &lx.DomainInterfaceSourceEthernet{}},
@@ -274,9 +268,6 @@ func nicXML(n *hypervisor.NIC, test bool) lx.DomainInterface {
 	}
 	if n.MTU > 0 {
 		x.MTU = &lx.DomainInterfaceMTU{Size: uint(n.MTU)}
-	}
-	if test {
-		x.ROM = nil
 	}
 	return x
 }

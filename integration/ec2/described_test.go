@@ -16,7 +16,6 @@ import (
 // What a server says of instances after each change of whatever shows in that is what it says when it is started anew, which is
 // made from the store alone. Between changes it says the same again and again.
 func TestDescriptionsFollowChanges(t *testing.T) {
-	start(t, "test") // the test driver keeps its machines as long as somebody is connected
 	c := start(t, "test")
 	c.emptyImage(t)
 	instances := c.run(t, func(in *ec2.RunInstancesInput) { in.MinCount, in.MaxCount = aws.Int32(2), aws.Int32(2) })

@@ -23,7 +23,7 @@ var (
 	questions = flag.Int("questions", 5, "how often TestManyInstances asks each question")
 )
 
-// Instances without guests, by libvirt's test driver: they go through everything but the guest itself.
+// Instances without guests, by the in-memory driver: they go through everything but the guest itself.
 func TestManyInstances(t *testing.T) {
 	c := start(t, "test", "--public-addresses", "100.64.0.0/16") // for more than the 4,000 of other tests; nothing is on the wire
 	c.emptyImage(t)
@@ -150,7 +150,6 @@ func rss(pid int) int64 {
 
 // A server that is killed and started again finds many instances as they are, answers for them at once, and uses little for that.
 func TestRestartOfMany(t *testing.T) {
-	start(t, "test") // the test driver keeps its machines as long as somebody is connected
 	c := start(t, "test")
 	c.emptyImage(t)
 	for left := *instances; left > 0; left -= 100 {

@@ -243,7 +243,7 @@ func (f *fixture) instances(c *ec2.Client) {
 	i := ok[ec2.DescribeInstancesOutput](t)(c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{InstanceIds: []string{n["running"]}})).Reservations[0].Instances[0]
 	n["volume"], n["attached"], n["attachment"] = *i.BlockDeviceMappings[0].Ebs.VolumeId, *i.NetworkInterfaces[0].NetworkInterfaceId, *i.NetworkInterfaces[0].Attachment.AttachmentId
 	n["free"] = *ok[ec2.DescribeVolumesOutput](t)(c.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{Filters: []types.Filter{filter("status", "available")}})).Volumes[0].VolumeId
-	t.Cleanup(func() { // libvirt's test driver keeps its machines in the daemon
+	t.Cleanup(func() {
 		if f.s.Running() {
 			f.endAll(c)
 		}

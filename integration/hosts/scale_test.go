@@ -30,7 +30,7 @@ var (
 	single    = flag.String("hosts.single", "", "binary for the single machine of BenchmarkManyInstances, such as an earlier version")
 )
 
-// BenchmarkManyInstances launches instances of the test driver, 20 a call: on a single machine, and on 20
+// BenchmarkManyInstances launches instances of the in-memory driver, 20 a call: on a single machine, and on 20
 // compute-only hosts of one or three members that have the store.
 //
 // All share this machine. With "apart", what answers the API shares one processor with the clients. The hosts have another; for

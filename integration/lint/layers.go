@@ -93,6 +93,7 @@ var layers = map[string][]string{
 	"hypervisor/acl":       {},
 	"hypervisor/confine":   {"hypervisor/acl"},
 	"hypervisor/libvirt":   {"hypervisor", "hypervisor/acl"},
+	"hypervisor/memory":    {"hypervisor"},
 	"hypervisor/hypertest": {"hypervisor"},
 	"hypervisor/image":     {"hypervisor", "hypervisor/confine"},
 	"hypervisor/fence":     {},

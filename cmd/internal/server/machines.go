@@ -20,6 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
+	inmemory "github.com/aureole-cloud/aureole/hypervisor/memory"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 )
@@ -28,11 +29,11 @@ import (
 // later, and S3 does not need it.
 type machines struct {
 	mu     sync.Mutex
-	agent  *agent.Agent    // nil until it is open
-	driver *libvirt.Driver // the driver that the agent uses
-	why    string          // why there is no agent
-	tried  bool            // there was at least one try to open it
-	since  time.Time       // time of the first try
+	agent  *agent.Agent      // nil until it is open
+	driver hypervisor.Driver // the driver that the agent uses
+	why    string            // why there is no agent
+	tried  bool              // there was at least one try to open it
+	since  time.Time         // time of the first try
 
 	identity sync.Mutex // the key for identity documents is made once
 
@@ -78,7 +79,7 @@ func (m *machines) opening() bool {
 	return !m.tried && time.Since(m.since) < readyAfter
 }
 
-func (m *machines) set(a *agent.Agent, d *libvirt.Driver, why string) {
+func (m *machines) set(a *agent.Agent, d hypervisor.Driver, why string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.agent, m.driver, m.why, m.tried = a, d, why, true
@@ -125,7 +126,7 @@ func (s *Server) Machines() string {
 	case "libvirt":
 		return "libvirt, in " + s.machinesFolder()
 	case "test":
-		return "libvirt's test driver: instances without guests"
+		return "in memory: instances without guests"
 	}
 	return "off   (--hypervisor libvirt, as root, runs instances)"
 }
@@ -191,12 +192,22 @@ func advice(err error) string {
 	return "see docs/operations.md, or run with --hypervisor off"
 }
 
+// openHypervisor returns the driver that the settings name.
+func (s *Server) openHypervisor(ctx context.Context) (hypervisor.Driver, error) {
+	if s.cfg.Hypervisor == "test" {
+		simulated, err := inmemory.OpenHost(filepath.Join(s.machinesFolder(), "simulated"))
+		if err != nil {
+			return nil, err
+		}
+		return simulated.Driver(s.dir.ID()), nil
+	}
+	log := s.log.With("part", "hypervisor")
+	return libvirt.Open(ctx, libvirt.Config{Socket: s.cfg.LibvirtSocket, Owner: s.dir.ID(), Log: log})
+}
+
 // openAgent connects to the hypervisor and opens the agent.
-func (s *Server) openAgent(ctx context.Context, folder string) (_ *agent.Agent, _ *libvirt.Driver, err error) {
-	uri := map[string]string{"libvirt": libvirt.QEMU, "test": libvirt.Test}[s.cfg.Hypervisor]
-	driver, err := libvirt.Open(ctx, libvirt.Config{
-		URI: uri, Socket: s.cfg.LibvirtSocket, Owner: s.dir.ID(), Log: s.log.With("part", "hypervisor"),
-	})
+func (s *Server) openAgent(ctx context.Context, folder string) (_ *agent.Agent, _ hypervisor.Driver, err error) {
+	driver, err := s.openHypervisor(ctx)
 	if err != nil {
 		return nil, nil, fmt.Errorf("hypervisor %s: %w", s.cfg.Hypervisor, err)
 	}
@@ -218,7 +229,7 @@ func (s *Server) openAgent(ctx context.Context, folder string) (_ *agent.Agent, 
 	case "libvirt":
 		c.Disks, c.Call = true, s.callHost
 		c.Net = s.openHostNetwork(ctx)
-	case "test": // instances of the test driver have no guests, so they use no memory and no processors
+	case "test": // instances of the in-memory driver have no guests, so they use no memory and no processors
 		c.VCPUs, c.MemoryMiB = 1<<20, 1<<30
 	}
 	a, err := agent.Open(ctx, c)
@@ -294,5 +305,3 @@ func (s *Server) instanceIdentity() (*imds.Identity, error) {
 	}
 	return id, datadir.WriteFile(s.dir.InstanceIdentity(), b, 0o600)
 }
-
-var _ hypervisor.Driver = (*libvirt.Driver)(nil)

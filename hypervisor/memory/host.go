@@ -1,0 +1,216 @@
+package memory
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// Host holds the VMs of one simulated host.
+type Host struct {
+	dir string // empty if the VMs end with the process
+
+	mu       sync.Mutex
+	vms      map[string]*vm
+	watchers map[*watcher]bool
+}
+
+// vm is the record of a VM. A record in Host.vms is never changed, only replaced.
+type vm struct {
+	Owner  string
+	State  hypervisor.State
+	Reason hypervisor.Reason
+	// Next describes the VM for its next start, and Live as it runs. Live is nil while the VM is off.
+	Next, Live *hypervisor.Spec
+
+	events []hypervisor.Event // to be sent when this record replaces the previous record
+}
+
+// NewHost returns a host without VMs.
+func NewHost() *Host { return &Host{vms: map[string]*vm{}, watchers: map[*watcher]bool{}} }
+
+// OpenHost returns a host that also writes each VM to a file in dir, and that has the VMs of the files there. Only one
+// host at a time may use the directory.
+func OpenHost(dir string) (*Host, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	h := NewHost()
+	h.dir = dir
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		text, err := os.ReadFile(path)
+		if err != nil {
+			return nil, err
+		}
+		if v := new(vm); json.Unmarshal(text, v) == nil && v.Next != nil && path == h.path(v.Next.Name) {
+			h.vms[v.Next.Name] = v
+		} else if err := os.Remove(path); err != nil { // an interrupted write, or a VM that a power failure has ended
+			return nil, err
+		}
+	}
+	return h, nil
+}
+
+func (h *Host) path(name string) string { return filepath.Join(h.dir, name+".json") }
+
+// put replaces the record of a VM and sends its events. The caller holds h.mu.
+func (h *Host) put(v *vm) error {
+	name := v.Next.Name
+	if h.dir != "" {
+		text, err := json.Marshal(v)
+		if err != nil {
+			return err
+		}
+		tmp := h.path(name) + ".tmp"
+		if err := os.WriteFile(tmp, text, 0o600); err != nil {
+			return err
+		}
+		if err := os.Rename(tmp, h.path(name)); err != nil {
+			return err
+		}
+	}
+	h.vms[name] = v
+	for _, e := range v.events {
+		h.send(v, e)
+	}
+	return nil
+}
+
+// remove removes a VM. The caller holds h.mu.
+func (h *Host) remove(v *vm) error {
+	if h.dir != "" {
+		if err := os.RemoveAll(h.path(v.Next.Name)); err != nil {
+			return err
+		}
+	}
+	delete(h.vms, v.Next.Name)
+	h.send(v, hypervisor.Event{Kind: hypervisor.EventUndefined})
+	return nil
+}
+
+func (v *vm) clone() *vm {
+	return &vm{Owner: v.Owner, State: v.State, Reason: v.Reason, Next: cloneSpec(v.Next), Live: cloneSpec(v.Live)}
+}
+
+func cloneSpec(s *hypervisor.Spec) *hypervisor.Spec {
+	if s == nil {
+		return nil
+	}
+	c := *s
+	c.NICs, c.Disks = slices.Clone(s.NICs), nil
+	for _, d := range s.Disks {
+		c.Disks = append(c.Disks, cloneDisk(d))
+	}
+	return &c
+}
+
+func cloneDisk(d hypervisor.Disk) hypervisor.Disk {
+	d.Key, d.Layers = "", slices.Clone(d.Layers)
+	if d.Backing != nil {
+		d.Backing = new(*d.Backing)
+	}
+	if d.NBD != nil {
+		d.NBD = new(*d.NBD)
+	}
+	return d
+}
+
+// specs returns the descriptions that a change of devices applies to.
+func (v *vm) specs() []*hypervisor.Spec {
+	if v.Live == nil {
+		return []*hypervisor.Spec{v.Next}
+	}
+	return []*hypervisor.Spec{v.Next, v.Live}
+}
+
+func (v *vm) setState(state hypervisor.State, reason hypervisor.Reason) {
+	switch {
+	case v.State == state:
+		return
+	case !state.On():
+		v.Live = nil
+	case v.Live == nil:
+		v.Live = cloneSpec(v.Next)
+	}
+	v.State, v.Reason = state, reason
+	v.events = append(v.events, hypervisor.Event{Kind: hypervisor.EventState, State: state, Reason: reason})
+}
+
+func (v *vm) requireOn() error {
+	if !v.State.On() {
+		return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
+	}
+	return nil
+}
+
+func (v *vm) describe() hypervisor.Machine {
+	return hypervisor.Machine{Name: v.Next.Name, UUID: v.Next.UUID, State: v.State, Reason: v.Reason}
+}
+
+// maxBacklog is how many events a watcher may fall behind before an EventResync replaces them.
+const maxBacklog = 4096
+
+type watcher struct {
+	driver *Driver
+	events chan hypervisor.Event
+}
+
+// Watch implements hypervisor.Driver.
+func (d *Driver) Watch(ctx context.Context) <-chan hypervisor.Event {
+	h, w := d.host, &watcher{d, make(chan hypervisor.Event, maxBacklog)}
+	w.events <- hypervisor.Event{Kind: hypervisor.EventResync, Time: time.Now()}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if d.closed {
+		close(w.events)
+		return w.events
+	}
+	h.watchers[w] = true
+	context.AfterFunc(ctx, func() {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.unwatch(w)
+	})
+	return w.events
+}
+
+// unwatch ends a watcher, unless it has ended already. The caller holds h.mu.
+func (h *Host) unwatch(w *watcher) {
+	if h.watchers[w] {
+		delete(h.watchers, w)
+		close(w.events)
+	}
+}
+
+// send sends an event to the watchers of a VM's owner, and never blocks. The caller holds h.mu.
+func (h *Host) send(v *vm, e hypervisor.Event) {
+	e.Machine, e.Time = v.Next.Name, time.Now()
+	for w := range h.watchers {
+		if w.driver.owner != v.Owner {
+			continue
+		}
+		if len(w.events) < maxBacklog {
+			w.events <- e
+			continue
+		}
+		for len(w.events) > 0 {
+			select {
+			case <-w.events:
+			default: // the watcher took the last event
+			}
+		}
+		w.events <- hypervisor.Event{Kind: hypervisor.EventResync, Time: e.Time}
+	}
+}
