@@ -28,6 +28,7 @@ var layers = map[string][]string{
 	"core/tags":         {"core/errs", "storage/kv", "storage/keys"},
 	"core/controlstore": {"core/errs", "storage/kv", "storage/keys"},
 	"core/audit":        {},
+	"core/controller":   {"storage/kv"},
 	"core/checksum":     {"core/checksum/md5batch"},
 	"core/s3select":     {},
 	"core/compat":       {},

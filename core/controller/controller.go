@@ -1,0 +1,188 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync"
+	"time"
+)
+
+// Result says what a successful call of Reconcile wants next. With the zero value, the key is not reconciled until it is
+// added again.
+type Result struct {
+	// AgainAfter, if positive, asks for another call after this time. Adding the key ends the wait early.
+	AgainAfter time.Duration
+}
+
+// Config describes a Controller. Only Name and Reconcile are required.
+type Config[Key comparable] struct {
+	// Name identifies the controller in logs and metrics.
+	Name string
+	// Reconcile does the work for one key. After an error it is called again with backoff, and the Result is ignored.
+	Reconcile func(ctx context.Context, key Key) (Result, error)
+	// Sources add keys for as long as the controller runs.
+	Sources []Source[Key]
+	// Workers is how many keys are reconciled at a time. The default is 1. See also [Idle] and [AcquireSlow].
+	Workers int
+	// MinBackoff is the wait after a key's first failure. The wait doubles with each further failure, up to MaxBackoff.
+	// The defaults are 200 ms and 30 s.
+	MinBackoff, MaxBackoff time.Duration
+	Logger                 *slog.Logger // nil discards the log
+	Metrics                *Metrics     // nil counts nothing
+}
+
+// Controller calls a Reconcile function for the keys that were added to it. It is safe for concurrent use.
+type Controller[Key comparable] struct {
+	cfg      Config[Key]
+	log      *slog.Logger
+	counters *counters
+	// Semaphores for ordinary and for slow calls. Each element is a worker slot in use.
+	quick, slow chan struct{}
+	goroutines  sync.WaitGroup
+
+	mu      sync.Mutex
+	keys    map[Key]*entry
+	running context.Context // the context of Run; nil while Run is not running
+}
+
+// entry is a key that is waiting or being reconciled. While the controller runs, each entry has one goroutine.
+type entry struct {
+	due    bool          // the key was added since its last call began
+	urgent bool          // and by AddNow
+	added  chan struct{} // wakes the goroutine to look at due and urgent
+}
+
+// New returns a Controller that does nothing until Run is called.
+func New[Key comparable](cfg Config[Key]) *Controller[Key] {
+	cfg.Workers = cmp.Or(cfg.Workers, 1)
+	cfg.MinBackoff = cmp.Or(cfg.MinBackoff, 200*time.Millisecond)
+	cfg.MaxBackoff = max(cmp.Or(cfg.MaxBackoff, 30*time.Second), cfg.MinBackoff)
+	return &Controller[Key]{
+		cfg:      cfg,
+		log:      cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler)).With("controller", cfg.Name),
+		counters: cfg.Metrics.countersOf(cfg.Name),
+		quick:    make(chan struct{}, cfg.Workers),
+		slow:     make(chan struct{}, cfg.Workers),
+		keys:     map[Key]*entry{},
+	}
+}
+
+// Run runs the sources and reconciles keys until ctx is done. It then waits for the calls in progress and forgets the
+// waiting keys. Run may be called again after it has returned, as kv.Coordinate does for work that only one node of a
+// cluster performs.
+func (c *Controller[Key]) Run(ctx context.Context) {
+	c.mu.Lock()
+	c.running = ctx
+	for key, e := range c.keys {
+		c.goroutines.Go(func() { c.serve(ctx, key, e) })
+	}
+	c.mu.Unlock()
+	for _, source := range c.cfg.Sources {
+		c.goroutines.Go(func() { source(ctx, c) })
+	}
+	<-ctx.Done()
+	c.mu.Lock()
+	c.running = nil
+	c.mu.Unlock()
+	c.goroutines.Wait()
+}
+
+// Add asks for a call for key. If the key is backing off after a failure, the call waits for the end of the backoff. Keys
+// that are added while the controller is not running wait for Run.
+func (c *Controller[Key]) Add(key Key) { c.add(key, false) }
+
+// AddNow is like Add, but also ends a backoff. Use it when something has changed that may let a failed call succeed.
+func (c *Controller[Key]) AddNow(key Key) { c.add(key, true) }
+
+func (c *Controller[Key]) add(key Key, urgent bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	e, known := c.keys[key]
+	if !known {
+		e = &entry{added: make(chan struct{}, 1)}
+		c.keys[key] = e
+		c.counters.keys.Add(1)
+		if ctx := c.running; ctx != nil {
+			c.goroutines.Go(func() { c.serve(ctx, key, e) })
+		}
+	}
+	e.due, e.urgent = true, e.urgent || urgent
+	select {
+	case e.added <- struct{}{}:
+	default:
+	}
+}
+
+// serve reconciles one key until nothing more is asked for it.
+func (c *Controller[Key]) serve(ctx context.Context, key Key, e *entry) {
+	backoff := c.cfg.MinBackoff
+	for again := true; c.keep(ctx, key, e, again); {
+		result, err := c.call(ctx, key, e)
+		again = err != nil || result.AgainAfter > 0
+		switch {
+		case ctx.Err() != nil:
+		case err != nil:
+			c.log.Warn("reconciling failed; trying again", "key", key, "in", backoff, "err", err)
+			c.wait(ctx, e, backoff, &e.urgent)
+			backoff = min(2*backoff, c.cfg.MaxBackoff)
+		default:
+			backoff = c.cfg.MinBackoff
+			if again {
+				c.wait(ctx, e, result.AgainAfter, &e.due)
+			}
+		}
+	}
+}
+
+// keep reports whether key needs another call. If it does not, keep removes the key.
+func (c *Controller[Key]) keep(ctx context.Context, key Key, e *entry, again bool) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if (again || e.due) && ctx.Err() == nil {
+		return true
+	}
+	delete(c.keys, key)
+	c.counters.keys.Add(-1)
+	return false
+}
+
+// call waits for a worker slot and calls Reconcile once.
+func (c *Controller[Key]) call(ctx context.Context, key Key, e *entry) (Result, error) {
+	w := &worker{slow: c.slow, stopped: ctx}
+	if err := w.acquire(c.quick); err != nil {
+		return Result{}, err
+	}
+	defer w.release()
+	c.mu.Lock()
+	e.due, e.urgent = false, false // this call sees every change that was announced so far
+	c.mu.Unlock()
+
+	c.counters.active.Add(1)
+	defer c.counters.active.Add(-1)
+	began := time.Now()
+	result, err := c.cfg.Reconcile(context.WithValue(ctx, workerKey{}, w), key)
+	c.counters.record(time.Since(began), err != nil && ctx.Err() == nil)
+	return result, err
+}
+
+// wait returns after d, when ctx is done, or when the given flag of e is set.
+func (c *Controller[Key]) wait(ctx context.Context, e *entry, d time.Duration, flag *bool) {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	for {
+		c.mu.Lock()
+		set := *flag
+		c.mu.Unlock()
+		if set {
+			return
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C:
+			return
+		case <-e.added:
+		}
+	}
+}

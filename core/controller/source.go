@@ -1,0 +1,81 @@
+package controller
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A Source adds keys to a controller until ctx is done.
+type Source[Key comparable] func(ctx context.Context, c *Controller[Key])
+
+// A Lister calls add for every key that may need work.
+type Lister[Key comparable] func(ctx context.Context, add func(Key)) error
+
+// Resync returns a source that calls list at once and then after every period. The keys do not end a backoff.
+func Resync[Key comparable](period time.Duration, list Lister[Key]) Source[Key] {
+	return func(ctx context.Context, c *Controller[Key]) {
+		ticker := time.NewTicker(period)
+		defer ticker.Stop()
+		for {
+			if err := list(ctx, c.Add); err != nil && ctx.Err() == nil {
+				c.log.Warn("listing the keys failed; trying again", "in", period, "err", err)
+			}
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+			}
+		}
+	}
+}
+
+// Watch returns a source that follows the control shard of the store. It calls list when the watch begins and whenever
+// commits may have been missed, and changed for every commit. The keys end a backoff.
+func Watch[Key comparable](store kv.Store, list Lister[Key], changed func(commit kv.Event, add func(Key))) Source[Key] {
+	return func(ctx context.Context, c *Controller[Key]) {
+		sub := kv.Subscription{
+			Store:  store,
+			Logger: c.log,
+			List:   func(ctx context.Context) error { return list(ctx, c.AddNow) },
+			Apply: func(_ context.Context, commit kv.Event) error {
+				changed(commit, c.AddNow)
+				return nil
+			},
+		}
+		sub.Run(ctx)
+	}
+}
+
+// Singleton is the key of a job that finds all of its work by itself.
+type Singleton struct{}
+
+// Job adapts a function without key and result for use as Config.Reconcile.
+func Job(run func(context.Context) error) func(context.Context, Singleton) (Result, error) {
+	return func(ctx context.Context, _ Singleton) (Result, error) { return Result{}, run(ctx) }
+}
+
+func listSingleton(_ context.Context, add func(Singleton)) error {
+	add(Singleton{})
+	return nil
+}
+
+// Every returns a source that runs a job at once and then after every period.
+func Every(period time.Duration) Source[Singleton] { return Resync(period, listSingleton) }
+
+// OnPut returns a source that runs a job at once and then after every commit that writes a row of the control shard with
+// one of the prefixes.
+func OnPut(store kv.Store, prefixes ...string) Source[Singleton] {
+	return Watch(store, listSingleton, func(commit kv.Event, add func(Singleton)) {
+		for _, put := range commit.Puts {
+			for _, prefix := range prefixes {
+				if bytes.HasPrefix(put.Key, []byte(prefix)) {
+					add(Singleton{})
+					return
+				}
+			}
+		}
+	})
+}
