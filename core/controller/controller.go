@@ -90,12 +90,13 @@ func (c *Controller[Key]) Run(ctx context.Context) {
 
 // Add asks for a call for key. If the key is backing off after a failure, the call waits for the end of the backoff. Keys
 // that are added while the controller is not running wait for Run.
-func (c *Controller[Key]) Add(key Key) { c.add(key, false) }
+func (c *Controller[Key]) Add(key Key) { c.Enqueue(key, false) }
 
 // AddNow is like Add, but also ends a backoff. Use it when something has changed that may let a failed call succeed.
-func (c *Controller[Key]) AddNow(key Key) { c.add(key, true) }
+func (c *Controller[Key]) AddNow(key Key) { c.Enqueue(key, true) }
 
-func (c *Controller[Key]) add(key Key, urgent bool) {
+// Enqueue is AddNow if urgent is set, and Add otherwise.
+func (c *Controller[Key]) Enqueue(key Key, urgent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e, known := c.keys[key]
@@ -185,4 +186,13 @@ func (c *Controller[Key]) wait(ctx context.Context, e *entry, d time.Duration, f
 		case <-e.added:
 		}
 	}
+}
+
+// RunAll calls the functions, such as the Run methods of several controllers, concurrently, and waits for all of them.
+func RunAll(ctx context.Context, all ...func(context.Context)) {
+	var running sync.WaitGroup
+	for _, run := range all {
+		running.Go(func() { run(ctx) })
+	}
+	running.Wait()
 }

@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"errors"
+	"time"
 )
 
 // worker tracks the slot that one call of Reconcile holds. Only the goroutine of that call uses it.
@@ -64,5 +65,17 @@ func AcquireSlow(ctx context.Context) (waited bool, err error) {
 		return false, nil
 	default:
 		return true, w.acquire(w.slow)
+	}
+}
+
+// Sleep waits for d. It returns false if ctx is done first.
+func Sleep(ctx context.Context, d time.Duration) bool {
+	timer := time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-ctx.Done():
+		return false
+	case <-timer.C:
+		return true
 	}
 }
