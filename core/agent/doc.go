@@ -1,26 +1,24 @@
 // Package agent runs the instances of one host. It reads the desired state from package compute, applies it with the
 // hypervisor and the host's network, and reports the actual state.
 //
+// The work is done by the controllers in the packages below this one:
+//
+//   - instance: the life cycle of VMs, attachments, and migration.
+//   - volume: the files of volumes, their snapshots and their mirrors.
+//   - imagecache: cached images, fast restores, and warm images.
+//   - hostnet: VPCs, firewall rules and the overlay on this host.
+//
+// The Agent composes them, routes the events of the store and of the hypervisor to them, and holds the host lease.
+//
 // # Guarantees
 //
-//   - Every step can be repeated, and its result can be seen in the store, the hypervisor or the network. The agent
-//     keeps no state of its own: if it is killed at any point and started again, it reads those three and continues.
-//   - A guest executes no instruction before its firewall is in force.
-//   - If a machine stops by itself, crashes, or is destroyed by another program, the hypervisor's events report it. The
-//     agent passes it on at once, with the reason.
-//   - Machines that run when the agent starts keep running. Machines, disks, interfaces and network namespaces of this
-//     host that no instance needs are removed at start and then periodically.
-//   - One goroutine at a time works on an instance. At most Config.Parallel instances are started at a time, and at
-//     most as many others are processed. So slow machines and slow downloads of images do not delay instances that are
-//     to be stopped or terminated. An instance that waits for its guest does not count.
-//
-// # Order
-//
-// Start: copy the image to the cache, make the disks, apply the firewall and the namespace, make the tap, define the
-// machine and start it paused, move the tap behind the firewall, resume the machine, report it as running.
-//
-// Termination: stop the machine, remove its interfaces and rules, undefine it, remove its disks, report it as terminated.
-// The report releases the address, the capacity and the assignment.
+//   - Every step can be repeated, and its result can be seen in the store, the hypervisor, the network or the host's files.
+//     If the agent is killed at any point and started again, it reads those and continues.
+//   - If a VM stops by itself, crashes, or is destroyed by another program, the hypervisor's events report it. The agent
+//     passes that on at once, with the reason.
+//   - VMs that run when the agent starts keep running. VMs, disks, interfaces and network namespaces of this host that no
+//     instance needs are removed at start and then periodically.
+//   - A guest that another host may take over stops when the host lease ends.
 //
 // # What it may not know
 //

@@ -20,5 +20,5 @@ serve='if answer, err = f.do(r); err != nil {' lines='kept["."] = kept["."] || s
 mutant 'the fence stops nothing' hypervisor/fence/keeper.go 's/int(unix.SIGSTOP)/int(unix.SIGCONT)/' 4 'ran twice'
 mutant 'the mirror drops writes' storage/replica/files.go "s/$serve/if $lines; kept[\".\"] \&\& r.op == opWrite { r.op = opPing }; &/" 2 'lost acknowledged'
 mutant 'the mirror does not sync' storage/replica/files.go "s/$serve/if $lines; kept[\".\"] \&\& r.op == opFlush { r.op = opPing }; &/" 3 'lost acknowledged'
-mutant 'a fenced host answers ARP' core/agent/overlay.go 's/return holders.public. == "" ||\(.*\)/return holders[public] == "" || false \&\& (\1)/' 0 'another host answers'
+mutant 'a fenced host answers ARP' core/agent/hostnet/overlay.go 's/return holders.public. == "" ||\(.*\)/return holders[public] == "" || false \&\& (\1)/' 0 'another host answers'
 exit $missed

@@ -52,7 +52,13 @@ var layers = map[string][]string{
 	"core/object/tagging":      {"core/errs"},
 	"core/object/storageclass": {"core/errs"},
 	// The agent connects the records in the store with the machines and networks of the host.
-	"core/agent": {"core/errs", "core/iam", "core/compute", "core/network", "core/tags", "core/chunk", "core/errs", "hypervisor", "hypervisor/fence", "hypervisor/image", "hypervisor/nbd", "netfw", "netfw/imds", "core/controlstore", "storage/kv", "storage/peer", "storage/replica"},
+	"core/agent":            {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network", "hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
+	"core/agent/instance":   {"core/agent/internal/...", "core/controller", "core/compute/...", "core/errs", "core/agent/hostnet", "core/agent/imagecache", "core/agent/volume", "hypervisor", "hypervisor/image", "storage/peer", "storage/replica"},
+	"core/agent/volume":     {"core/agent/internal/...", "core/controller", "core/compute/...", "core/errs", "core/chunk", "hypervisor", "hypervisor/image", "hypervisor/nbd", "storage/peer", "storage/replica"},
+	"core/agent/imagecache": {"core/agent/internal/...", "core/controller", "core/compute/...", "core/errs", "hypervisor", "hypervisor/image"},
+	"core/agent/hostnet":    {"core/compute/...", "core/controller", "core/network", "hypervisor", "netfw", "storage/kv"},
+	"core/agent/metadata":   {"core/compute/...", "core/errs", "core/iam", "core/network", "core/tags", "netfw/imds", "storage/kv"},
+	"core/agent/internal":   {"core/compute/...", "hypervisor", "hypervisor/image"},
 
 	"core/delivery": {"core/errs", "core/iam", "core/object/...", "storage/keys", "storage/kv"},
 

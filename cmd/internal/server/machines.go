@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/core/agent"
+	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -217,7 +218,7 @@ func (s *Server) openAgent(ctx context.Context, folder string) (_ *agent.Agent, 
 		}
 	}()
 	c := agent.Config{
-		Host: s.dir.ID(), Zones: s.cfg.ZoneNames(), Region: s.cfg.Region, Folder: folder, Store: s.store, Compute: s.compute,
+		Host: s.dir.ID(), Zones: s.cfg.ZoneNames(), Region: s.cfg.Region, Dir: folder, Store: s.store, Compute: s.compute,
 		Network: s.networks, Hypervisor: driver, Objects: s.images, Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor,
 		MemoryMiB: s.cfg.HostMemory >> 20, Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
 		Address: s.hostAddress, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
@@ -227,18 +228,18 @@ func (s *Server) openAgent(ctx context.Context, folder string) (_ *agent.Agent, 
 	}
 	switch s.cfg.Hypervisor {
 	case "libvirt":
-		c.Disks, c.Call = true, s.callHost
+		c.Call = s.callHost
 		c.Net = s.openHostNetwork(ctx)
 	case "test": // instances of the in-memory driver have no guests, so they use no memory and no processors
-		c.VCPUs, c.MemoryMiB = 1<<20, 1<<30
+		c.NoGuests, c.VCPUs, c.MemoryMiB = true, 1<<20, 1<<30
 	}
 	a, err := agent.Open(ctx, c)
 	return a, driver, err
 }
 
 // openHostNetwork returns a function that opens the host's network for the agent.
-func (s *Server) openHostNetwork(ctx context.Context) func(agent.Metadata) (agent.HostNetwork, error) {
-	return func(metadata agent.Metadata) (agent.HostNetwork, error) {
+func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet.Driver, error) {
+	return func(metadata imds.Source) (hostnet.Driver, error) {
 		key, err := s.dir.NodeKey()
 		if err != nil {
 			return nil, err

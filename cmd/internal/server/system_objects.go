@@ -117,7 +117,7 @@ func (s *systemObjects) upload(ctx context.Context, who iam.Principal, to comput
 	return err
 }
 
-// Get implements compute.Objects and agent.Objects.
+// Get implements compute.Objects and imagecache.Objects.
 func (s *systemObjects) Get(ctx context.Context, key string) (io.ReadCloser, int64, error) {
 	return s.Open(ctx, system(), systemBucket, key)
 }

@@ -20,9 +20,9 @@ func (s *Server) callHost(ctx context.Context, host string, m peer.Method, reque
 
 // serveHosts lets other hosts send volumes and machines.
 func (s *Server) serveHosts(n *peer.Node) {
-	n.Handle(peer.Copy, s.byAgent((*agent.Agent).ServeCopy))
-	n.Handle(peer.Migrate, s.byAgent((*agent.Agent).ServeMigration))
-	n.Handle(peer.Folder, s.byAgent((*agent.Agent).ServeFolder))
+	n.Handle(agent.MethodMirror, s.byAgent((*agent.Agent).ServeMirror))
+	n.Handle(agent.MethodMigrate, s.byAgent((*agent.Agent).ServeMigration))
+	n.Handle(agent.MethodDirectory, s.byAgent((*agent.Agent).ServeDirectory))
 }
 
 // byAgent returns a handler that passes calls to the agent, once that is open.

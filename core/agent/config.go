@@ -1,0 +1,92 @@
+package agent
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/agent/imagecache"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/netfw/imds"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// Config holds what an Agent needs.
+type Config struct {
+	IAM          *iam.Service  // for instances with a profile
+	RoleRotation time.Duration // after which an instance gets new credentials
+
+	Host       string   // its id
+	Zones      []string // the availability zones of the host
+	Region     string
+	Dir        string // absolute path of the directory for disks, consoles and cached images
+	Store      kv.Store
+	Compute    *compute.Service
+	Network    *network.Service
+	Hypervisor hypervisor.Driver
+	// Net opens the host's network. It is nil if VMs have no network, as test instances.
+	Net func(metadata imds.Source) (hostnet.Driver, error)
+	// NoGuests says that the hypervisor runs no guests, as with test instances. The agent then keeps no files, runs no
+	// qemu tool, and has no emulator to fence.
+	NoGuests    bool
+	Objects     imagecache.Objects
+	Logger      *slog.Logger
+	Controllers *controller.Metrics // may be nil
+	// Call begins a call of [Agent.ServeMirror], [Agent.ServeDirectory] or [Agent.ServeMigration] on another host.
+	Call func(ctx context.Context, host string, m peer.Method, request []byte) (*peer.Conn, error)
+	// Kind is the name of the hypervisor: libvirt or test.
+	Kind string
+	// VCPUs and MemoryMiB set the capacity that instances may use. 0 means what the host has; its vCPUs are multiplied
+	// by Overcommit.
+	VCPUs, MemoryMiB int64
+	Overcommit       float64
+	// Parallel is how many instances are started at a time, and also how many are processed otherwise at a time.
+	Parallel int
+	// StopGrace is how long a guest may take to shut down, RebootGrace how long to reboot, and TerminateGrace how long
+	// to shut down before its instance is terminated.
+	StopGrace, RebootGrace, TerminateGrace time.Duration
+	// SweepEvery is the interval at which unused files, VMs and network devices are looked for.
+	SweepEvery time.Duration
+
+	// Address returns the IP address by which other hosts reach this one; "" while the server is alone.
+	Address func() string
+	// Lease is how long fenced guests run on without the cluster, and Keeper the command that calls fence.Keep.
+	Lease  time.Duration
+	Keeper []string
+}
+
+func (c *Config) setDefaults() {
+	if c.Logger == nil {
+		c.Logger = slog.New(slog.DiscardHandler)
+	}
+	if c.Address == nil {
+		c.Address = func() string { return "" }
+	}
+	if c.Lease == 0 {
+		c.Lease = DefaultLease
+	}
+	if c.Overcommit == 0 {
+		c.Overcommit = 16
+	}
+	if c.Parallel == 0 {
+		c.Parallel = 8
+	}
+	if c.StopGrace == 0 {
+		c.StopGrace = 2 * time.Minute
+	}
+	if c.RebootGrace == 0 {
+		c.RebootGrace = 2 * time.Minute
+	}
+	if c.TerminateGrace == 0 {
+		c.TerminateGrace = 10 * time.Second
+	}
+	if c.SweepEvery == 0 {
+		c.SweepEvery = time.Minute
+	}
+}

@@ -1,0 +1,297 @@
+package hostnet
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Driver configures the network of the host. *netfw.Host implements it and documents the methods.
+type Driver interface {
+	Apply(ctx context.Context, n netfw.Network) error
+	Remove(ctx context.Context, network string) error
+	PrepareTap(ctx context.Context, network, iface string) (string, error)
+	Plug(ctx context.Context, network, iface string) error
+	ApplyCluster(ctx context.Context, c netfw.Cluster) error
+	Connections(ctx context.Context, network, iface string) ([]netfw.Connection, error)
+	Track(ctx context.Context, network, iface string, all []netfw.Connection) error
+	Sweep(ctx context.Context) ([]netfw.Leftover, error)
+	Close() error
+}
+
+// Config holds what a Network needs.
+type Config struct {
+	Host    string
+	Network *network.Service
+	// Frozen reports whether the fence has stopped the guest of an instance.
+	Frozen  func(instance string) bool
+	Logger  *slog.Logger
+	Metrics *controller.Metrics
+}
+
+// Network records which instances are on the host's network, and what was applied for each VPC. It is safe for
+// concurrent use.
+type Network struct {
+	cfg       Config
+	log       *slog.Logger
+	driver    Driver                    // nil if VMs have no network
+	locations *compute.Locations        // nil until FollowLocations, and if VMs have no network
+	reached   atomic.Pointer[time.Time] // when the host lease was last renewed
+	life      context.Context           // for batches, which several callers wait for
+	batches   sync.WaitGroup
+
+	mu      sync.Mutex // held while changes are applied
+	on      map[string]bool
+	applied map[string]*appliedVPC
+	version uint64 // version of the cloud's network that was last applied; 0 after a failure
+	swept   bool   // the networks that an earlier process left have been removed
+
+	next struct {
+		sync.Mutex
+		batch *applyBatch // the batch that is applied next; nil if nobody waits for one
+	}
+}
+
+// New returns the network of a host, which works until life is done. driver is nil if VMs have no network.
+func New(life context.Context, driver Driver, cfg Config) *Network {
+	return &Network{
+		cfg: cfg, log: cfg.Logger, driver: driver, life: life, on: map[string]bool{}, applied: map[string]*appliedVPC{},
+	}
+}
+
+// FollowLocations begins to track on which hosts the instances are. Call it before any instance joins the network.
+func (h *Network) FollowLocations(ctx context.Context, store kv.Store) (err error) {
+	if h.driver != nil {
+		h.locations, err = compute.FollowLocations(ctx, store, h.log)
+	}
+	return err
+}
+
+// LeaseRenewed notes that the host has just reached the store.
+func (h *Network) LeaseRenewed() { h.reached.Store(new(time.Now())) }
+
+// Close waits for the batch in progress and closes the driver. The context given to New must be done. The kernel's
+// configuration stays as it is.
+func (h *Network) Close() error {
+	h.batches.Wait()
+	if h.locations != nil {
+		h.locations.Close()
+	}
+	if h.driver == nil {
+		return nil
+	}
+	return h.driver.Close()
+}
+
+// ErrFailed is wrapped by errors that keep an instance from being connected to its network.
+var ErrFailed = errors.New("agent: network")
+
+// applyError holds the errors of an application of the network, by VPC.
+type applyError map[string]error
+
+func (e applyError) Error() string { return errors.Join(e.Unwrap()...).Error() }
+
+// Unwrap returns the errors, for errors.Is and errors.As.
+func (e applyError) Unwrap() []error { return slices.Collect(maps.Values(e)) }
+
+// applyBatch is one application of the network, for all callers that came while the previous one ran. It runs in the
+// context of the agent, so that a caller that stops waiting does not cancel it for the others.
+type applyBatch struct {
+	membershipChanges []map[string]bool // instance -> whether it is to be on the network
+	done              chan struct{}     // closed when the batch has been applied
+	err               error             // valid once done is closed
+}
+
+// appliedVPC holds what was applied for a VPC and the records that it was made from. Records are never changed, only
+// replaced, so equal pointers mean an unchanged network.
+type appliedVPC struct {
+	desired network.DesiredVPC
+	network netfw.Network
+	// public lists the public addresses that the kernel may have for the VPC. After a failure, the other fields are
+	// empty and public also has the addresses from before the failure.
+	public map[netip.Addr]bool
+}
+
+// gather is the minimum time between two applications of network changes, so that changes in quick succession are
+// applied together.
+const gather = 10 * time.Millisecond
+
+// Run applies changes of the cloud's network, such as those of security group rules, until ctx is done.
+func (h *Network) Run(ctx context.Context) {
+	if h.driver == nil {
+		return
+	}
+	var applied time.Time
+	controller.New(controller.Config[controller.Singleton]{
+		Name: "host-network", Logger: h.log, Metrics: h.cfg.Metrics, MinBackoff: time.Second, MaxBackoff: time.Second,
+		Sources: []controller.Source[controller.Singleton]{h.watchChanges},
+		Reconcile: controller.Job(func(ctx context.Context) error {
+			if wait := gather - time.Since(applied); wait > 0 && !controller.Sleep(ctx, wait) {
+				return ctx.Err()
+			}
+			defer func() { applied = time.Now() }()
+			return h.apply(ctx, nil)
+		}),
+	}).Run(ctx)
+}
+
+// watchChanges asks for an application at once, and after each change of the cloud's network or of an instance's host.
+func (h *Network) watchChanges(ctx context.Context, c *controller.Controller[controller.Singleton]) {
+	var relocated <-chan struct{}
+	if h.locations != nil {
+		relocated = h.locations.Changed()
+	}
+	for ctx.Err() == nil {
+		changed := h.cfg.Network.Changed()
+		c.Add(controller.Singleton{})
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-relocated:
+		}
+	}
+}
+
+// Join adds instances to the host's network, and applies all other changes of the network as well.
+func (h *Network) Join(ctx context.Context, instances ...string) error {
+	membership := make(map[string]bool, len(instances))
+	for _, id := range instances {
+		membership[id] = true
+	}
+	return h.apply(ctx, membership)
+}
+
+// apply adds instances to the host's network or removes them, as membership says, and applies all other changes of the
+// network as well. Calls that come at the same time share one application, since its cost hardly depends on their
+// number. If ctx is done, apply returns early, but the changes are still made.
+func (h *Network) apply(ctx context.Context, membership map[string]bool) error {
+	if h.driver == nil {
+		return nil
+	}
+	h.next.Lock()
+	t := h.next.batch
+	if t == nil {
+		t = &applyBatch{done: make(chan struct{})}
+		h.next.batch = t
+		h.batches.Go(func() { h.joinBatch(t) })
+	}
+	t.membershipChanges = append(t.membershipChanges, membership)
+	h.next.Unlock()
+
+	select {
+	case <-t.done:
+		return t.err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// joinBatch waits until the previous batch has been applied, then applies t. Only closing the agent cancels it.
+func (h *Network) joinBatch(t *applyBatch) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.next.Lock()
+	h.next.batch = nil // later callers join the next batch
+	h.next.Unlock()
+	t.err = h.runBatch(h.life, t)
+	close(t.done)
+}
+
+// runBatch applies what has changed since the last batch. The caller holds h.mu.
+func (h *Network) runBatch(ctx context.Context, t *applyBatch) error {
+	same := true
+	for _, membership := range t.membershipChanges {
+		for id, on := range membership {
+			same = same && h.on[id] == on
+			if on {
+				h.on[id] = true
+			} else {
+				delete(h.on, id)
+			}
+		}
+	}
+	version := h.networkVersion()
+	if same && h.version == version {
+		return nil
+	}
+	h.version = 0
+	failed := applyError{}
+	claiming, cancel := context.WithTimeout(ctx, claimTimeout)
+	desired, err := h.cfg.Network.DesiredFor(claiming, h.cfg.Host, maps.Keys(h.on))
+	cancel()
+	if err != nil {
+		failed["claims"] = err
+	}
+	if err := h.applyCluster(ctx, &desired); err != nil {
+		failed["hosts"] = err
+	}
+	present := map[string]bool{}
+	for i := range desired.VPCs {
+		d := &desired.VPCs[i]
+		id := d.VPC.ID
+		present[id] = true
+		old := h.applied[id]
+		if old != nil && old.desired.Same(d) {
+			continue
+		}
+		n := h.translate(d, old)
+		if err := h.driver.Apply(ctx, n); err != nil {
+			failed[id] = err
+			h.applied[id] = h.failedVPC(d, old)
+			continue
+		}
+		h.applied[id] = &appliedVPC{*d, n, publicAddresses(d)}
+	}
+	for id := range maps.Clone(h.applied) {
+		if present[id] {
+			continue
+		}
+		if err := h.driver.Remove(ctx, id); err != nil {
+			failed[id] = err
+			continue
+		}
+		delete(h.applied, id)
+		if len(h.applied) == 0 { // remove what all networks share along with the last one
+			if _, err := h.driver.Sweep(ctx); err != nil {
+				failed[""] = err
+			}
+		}
+	}
+	if err := h.dropClaims(ctx); err != nil {
+		failed["claims"] = errors.Join(failed["claims"], err)
+	}
+	if len(failed) > 0 {
+		return failed
+	}
+	h.version = version
+	return nil
+}
+
+// Sweep removes the namespaces, devices and rules that no instance needs.
+func (h *Network) Sweep(ctx context.Context) error {
+	if h.driver == nil {
+		return nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	removed, err := h.driver.Sweep(ctx)
+	if err == nil && !h.swept {
+		h.swept, h.version = true, 0 // the next batch drops the claims of the earlier process
+	}
+	for _, l := range removed {
+		h.log.Info("a leftover of the network was removed", "kind", l.Kind, "name", l.Name)
+	}
+	return err
+}

@@ -1,0 +1,105 @@
+package hostnet
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/netfw"
+)
+
+// hostAddresses returns the addresses of the hosts that overlays can connect, or nil if this host is not among them.
+// Nodes at loopback addresses share one host.
+func (h *Network) hostAddresses() map[string]netip.Addr {
+	if h.locations == nil {
+		return nil
+	}
+	all := map[string]netip.Addr{}
+	for id, list := range h.locations.Addresses() {
+		if addr, err := netip.ParseAddr(list[0]); err == nil && addr.Is4() && !addr.IsLoopback() {
+			all[id] = addr
+		}
+	}
+	if !all[h.cfg.Host].IsValid() {
+		return nil
+	}
+	return all
+}
+
+// closedAddresses returns the further addresses of the other hosts.
+func (h *Network) closedAddresses() (all []netip.Addr) {
+	for id, list := range h.locations.Addresses() {
+		for _, text := range list[1:] {
+			if addr, err := netip.ParseAddr(text); err == nil && id != h.cfg.Host {
+				all = append(all, addr)
+			}
+		}
+	}
+	slices.SortFunc(all, netip.Addr.Compare)
+	return slices.Compact(all)
+}
+
+// networkVersion returns a number that grows with every change of the cloud's network and of the places of instances.
+func (h *Network) networkVersion() uint64 {
+	if h.locations == nil {
+		return h.cfg.Network.Version()
+	}
+	return h.cfg.Network.Version() + h.locations.Version()
+}
+
+// applyCluster connects this host with the others, if there are any, and adds their interfaces to d.
+func (h *Network) applyCluster(ctx context.Context, d *network.Desired) error {
+	addresses := h.hostAddresses()
+	if addresses == nil {
+		return nil
+	}
+	c := netfw.Cluster{Self: addresses[h.cfg.Host], Closed: h.closedAddresses()}
+	for _, addr := range addresses {
+		if addr != c.Self {
+			c.Hosts = append(c.Hosts, addr)
+		}
+	}
+	slices.SortFunc(c.Hosts, netip.Addr.Compare)
+	elsewhere := map[string]netip.Addr{}
+	for instance, host := range h.locations.Hosts() {
+		if addr, ok := addresses[host]; ok && addr != c.Self {
+			elsewhere[instance] = addr
+		}
+	}
+	h.cfg.Network.AddRemote(d, elsewhere)
+	holders := map[netip.Addr]string{}
+	for _, v := range d.VPCs {
+		for _, e := range v.Interfaces {
+			for _, ad := range e.Addresses {
+				holders[ad.Public] = e.Attachment.Instance
+			}
+		}
+		if v.VNI == 0 && h.applied[v.VPC.ID] == nil {
+			h.log.Error("a VPC does not reach other hosts, because the id of an older one ends in the same six digits", "vpc", v.VPC.ID)
+		}
+	}
+	c.Public = d.Public
+	c.Silent = func(public netip.Addr, claimed time.Time) bool {
+		// A host that is cut off hears only by ARP that an address has moved. It believes that until it reaches the
+		// store.
+		reached := h.reached.Load()
+		return holders[public] == "" || h.cfg.Frozen(holders[public]) || reached != nil && claimed.After(*reached)
+	}
+	return h.driver.ApplyCluster(ctx, c)
+}
+
+// awaitLocations lets the locations catch up with what the caller has read of an instance. Otherwise a guest that has
+// moved away would seem gone for a moment, and its connections with guests of this host would end. A host without a
+// quorum goes on with what it knows.
+func (h *Network) awaitLocations(ctx context.Context) {
+	if h.hostAddresses() == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	if err := h.locations.CatchUp(ctx); err != nil {
+		h.log.Debug("the locations of instances may be stale", "err", err)
+	}
+}

@@ -1,0 +1,97 @@
+package hostnet
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/netfw"
+)
+
+// PrepareTaps adds the interfaces of an instance to the network and makes their tap devices, which the VM opens.
+func (h *Network) PrepareTaps(ctx context.Context, id string, spec *hypervisor.Spec) error {
+	if h.driver == nil {
+		return nil
+	}
+	// Errors of other VPCs do not matter here. If the network of this instance failed, PrepareTap fails.
+	applied := h.apply(ctx, map[string]bool{id: true})
+	for _, e := range h.cfg.Network.InterfacesOf(id) {
+		tap, err := h.driver.PrepareTap(ctx, e.VPC, e.ID)
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrFailed, errors.Join(err, applied))
+		}
+		spec.NICs = append(spec.NICs, hypervisor.NIC{Tap: tap, MAC: e.MAC})
+	}
+	return nil
+}
+
+// Plug moves the taps of a paused VM behind their firewall.
+func (h *Network) Plug(ctx context.Context, id string) error {
+	if h.driver == nil {
+		return nil
+	}
+	h.awaitLocations(ctx)
+	applied := h.apply(ctx, map[string]bool{id: true})
+	for _, e := range h.cfg.Network.InterfacesOf(id) {
+		if err := h.driver.Plug(ctx, e.VPC, e.ID); err != nil {
+			return fmt.Errorf("%w: %w", ErrFailed, errors.Join(err, applied))
+		}
+	}
+	return nil
+}
+
+// Unplug removes the interfaces of an instance from the network, with their taps and rules. Errors of VPCs that the
+// instance is not in are ignored, so that they do not keep it from being stopped or terminated.
+func (h *Network) Unplug(ctx context.Context, id string) error {
+	h.awaitLocations(ctx)
+	err := h.apply(ctx, map[string]bool{id: false})
+	var failed applyError
+	if !errors.As(err, &failed) {
+		return err
+	}
+	err = nil
+	for _, e := range h.cfg.Network.InterfacesOf(id) {
+		err = errors.Join(err, failed[e.VPC])
+	}
+	return err
+}
+
+// InterfaceCount returns how many network interfaces an instance has.
+func (h *Network) InterfaceCount(id string) int { return len(h.cfg.Network.InterfacesOf(id)) }
+
+// maxFlows is how many tracked connections move with an instance; they take less than 8 MiB. The others go on only when
+// a side sends that the groups allow to begin a connection.
+const maxFlows = 40_000
+
+// ExportFlows returns the tracked connections of an instance, for ImportFlows on the target of its migration.
+func (h *Network) ExportFlows(ctx context.Context, id string) ([]byte, error) {
+	if h.driver == nil {
+		return nil, nil
+	}
+	var all []netfw.Connection
+	for _, e := range h.cfg.Network.InterfacesOf(id) {
+		found, err := h.driver.Connections(ctx, e.VPC, e.ID)
+		if err != nil {
+			return nil, fmt.Errorf("%w: %w", ErrFailed, err)
+		}
+		all = append(all, found...)
+	}
+	return json.Marshal(all[:min(len(all), maxFlows)])
+}
+
+// ImportFlows continues the connections of an instance that is migrating here. Its guest must still be paused.
+func (h *Network) ImportFlows(ctx context.Context, id string, data []byte) (err error) {
+	if h.driver == nil {
+		return nil
+	}
+	var all []netfw.Connection
+	if err := json.Unmarshal(data, &all); err != nil {
+		return fmt.Errorf("connections of %s: %w", id, err)
+	}
+	for _, e := range h.cfg.Network.InterfacesOf(id) {
+		err = errors.Join(err, h.driver.Track(ctx, e.VPC, e.ID, all))
+	}
+	return err
+}

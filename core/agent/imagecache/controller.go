@@ -1,0 +1,192 @@
+package imagecache
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// ImageID is the key of the controller that warms images.
+type ImageID string
+
+// Files is the part of the cache that the Controller changes. [Store] and [NoFiles] implement it.
+type Files interface {
+	// copySnapshot makes the host's copy of a snapshot, unless the copy exists.
+	copySnapshot(ctx context.Context, from *compute.Content) error
+	// listWarm returns the ids of the images that have files for a warm image, complete or not.
+	listWarm() ([]string, error)
+	// isWarm reports whether the warm image that img asks for is complete.
+	isWarm(img *compute.Image) bool
+	warm(ctx context.Context, img *compute.Image, root *compute.Volume) error
+	// removeWarm removes the VM and the files of a warm image.
+	removeWarm(ctx context.Context, id string) error
+	// prune removes the cached files whose names are not in needed, and returns the names of the removed files.
+	prune(needed map[string]bool) ([]string, error)
+}
+
+// NoFiles is the cache of a host whose instances have no guests. It holds nothing.
+type NoFiles struct{}
+
+func (NoFiles) copySnapshot(context.Context, *compute.Content) error { return nil }
+func (NoFiles) listWarm() ([]string, error)                          { return nil, nil }
+func (NoFiles) isWarm(*compute.Image) bool                           { return false }
+func (NoFiles) removeWarm(context.Context, string) error             { return nil }
+func (NoFiles) prune(map[string]bool) ([]string, error)              { return nil, nil }
+
+func (NoFiles) warm(context.Context, *compute.Image, *compute.Volume) error {
+	return errs.New(errs.Invalid, "", "Test instances have no guests")
+}
+
+// Config holds what a Controller needs.
+type Config struct {
+	Host    string
+	Compute *compute.Service
+	Files   Files
+	// UserMessage returns what the owner of an image may be told about an error.
+	UserMessage func(error) string
+	Logger      *slog.Logger
+	Metrics     *controller.Metrics
+}
+
+// Controller prepares the warm images and the fast restores that users have asked for.
+type Controller struct {
+	cfg          Config
+	log          *slog.Logger
+	warmImages   *controller.Controller[ImageID]
+	fastRestores *controller.Controller[controller.Singleton]
+}
+
+// New returns a Controller that does nothing until Run is called.
+func New(cfg Config) *Controller {
+	c := &Controller{cfg: cfg, log: cfg.Logger}
+	c.warmImages = controller.New(controller.Config[ImageID]{
+		Name: "warm-image", Logger: c.log, Metrics: cfg.Metrics,
+		Reconcile: func(ctx context.Context, id ImageID) (controller.Result, error) {
+			// A boot takes minutes, and must not delay the removal of other warm images.
+			return controller.Result{}, controller.Idle(ctx, func() error { return c.reconcileWarm(ctx, string(id)) })
+		},
+	})
+	c.fastRestores = controller.New(controller.Config[controller.Singleton]{
+		Name: "fast-restore", Logger: c.log, Metrics: cfg.Metrics, Reconcile: controller.Job(c.reconcileFastRestores),
+	})
+	return c
+}
+
+// Run works until ctx is done.
+func (c *Controller) Run(ctx context.Context) {
+	controller.RunAll(ctx, c.warmImages.Run, c.fastRestores.Run)
+}
+
+// Enqueue has the warm image of an image checked. An urgent call ends a backoff.
+func (c *Controller) Enqueue(id ImageID, urgent bool) { c.warmImages.Enqueue(id, urgent) }
+
+// FastRestoresChanged has the copies of the snapshots with fast restore checked.
+func (c *Controller) FastRestoresChanged() { c.fastRestores.AddNow(controller.Singleton{}) }
+
+// EnqueueAll enqueues the fast restores, and the images that are warm or are to be warmed.
+func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
+	c.fastRestores.Enqueue(controller.Singleton{}, urgent)
+	present, err := c.cfg.Files.listWarm()
+	if err != nil {
+		return err
+	}
+	for _, id := range present {
+		c.Enqueue(ImageID(id), urgent)
+	}
+	all, err := c.cfg.Compute.AllImages(ctx)
+	for _, img := range all {
+		if img.FastLaunch != nil {
+			c.Enqueue(ImageID(img.ID), urgent)
+		}
+	}
+	return err
+}
+
+// reconcileWarm warms an image, or removes what was kept of it. Instances that run keep their mapping of a removed
+// file.
+func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
+	img, root, err := c.cfg.Compute.WarmImage(ctx, id)
+	if err != nil {
+		return err
+	}
+	if img == nil || !c.cfg.Files.isWarm(img) {
+		if err := c.cfg.Files.removeWarm(ctx, id); err != nil || img == nil {
+			return err
+		}
+		if err := c.cfg.Files.warm(ctx, img, root); ctx.Err() != nil || errors.Is(err, hypervisor.ErrUnavailable) {
+			return err
+		} else if err != nil {
+			c.log.Warn("an image was not warmed", "image", id, "err", err)
+			return c.cfg.Compute.ImageWarmed(ctx, img, c.cfg.UserMessage(err)) // which causes another call
+		}
+	}
+	if img.FastLaunch.State == compute.FastEnabled {
+		return nil
+	}
+	return c.cfg.Compute.ImageWarmed(ctx, img, "")
+}
+
+// reconcileFastRestores makes the copies of the snapshots with fast restore.
+func (c *Controller) reconcileFastRestores(ctx context.Context) error {
+	all, failed := c.cfg.Compute.FastRestores(ctx, "")
+	for _, f := range all {
+		if f.Host != c.cfg.Host {
+			continue
+		}
+		err := c.cfg.Files.copySnapshot(ctx, &f.From)
+		if compute.Problem(err) != "" {
+			c.log.Error("fast restore is disabled: the snapshot cannot be read", "snapshot", f.From.Snapshot, "err", err)
+			_, err = c.cfg.Compute.SetFastRestore(ctx, f.From.Account, f.From.Snapshot, f.Zone, false)
+		} else if err == nil && f.Enabled == 0 {
+			err = c.cfg.Compute.FastRestoreEnabled(ctx, *f)
+		}
+		failed = errors.Join(failed, err)
+	}
+	return failed
+}
+
+// Prune removes the cached files that are needed neither by the given instances and volumes of this host, nor by an
+// image that can be launched, nor by a fast restore.
+func (c *Controller) Prune(ctx context.Context, instances []*compute.Instance, volumes map[string]*compute.Volume) error {
+	needed := map[string]bool{}
+	for _, i := range instances {
+		for _, b := range bootFiles(&i.Source) {
+			needed[b.SHA256] = true
+		}
+	}
+	for _, v := range volumes {
+		needed[v.Base.SHA256] = true
+		if v.Overlay {
+			needed[v.From.Snapshot] = true
+		}
+	}
+	all, err := c.cfg.Compute.AllImages(ctx)
+	if err != nil {
+		return err
+	}
+	for _, img := range all {
+		for _, m := range img.Disks {
+			needed[m.Snapshot] = true
+		}
+		for _, b := range bootFiles(&img.Source) {
+			needed[b.SHA256] = true
+		}
+	}
+	fast, err := c.cfg.Compute.FastRestores(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, f := range fast {
+		needed[f.From.Snapshot] = true
+	}
+	removed, err := c.cfg.Files.prune(needed)
+	for _, name := range removed {
+		c.log.Info("a cached image that nothing needs was removed", "file", name)
+	}
+	return err
+}

@@ -1,0 +1,146 @@
+package imagecache
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
+	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
+	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/hypervisor/image"
+)
+
+// Objects opens objects of the system's bucket, which holds the images.
+type Objects interface {
+	Get(ctx context.Context, key string) (body io.ReadCloser, size int64, err error)
+}
+
+// StoreConfig holds what a Store needs.
+type StoreConfig struct {
+	Dir        hostfs.Dir
+	Objects    Objects
+	Compute    *compute.Service
+	Hypervisor hypervisor.Driver
+	Creator    *diskfile.Creator
+	// Discarded is called when a warm image has turned out to be unusable, and has to be made again.
+	Discarded func(ImageID)
+	Logger    *slog.Logger
+}
+
+// Store keeps the cached files on the host's disk. It is safe for concurrent use.
+type Store struct {
+	cfg   StoreConfig
+	log   *slog.Logger
+	cache *cache
+
+	warming   *semaphore.Weighted // one image is warmed at a time, because its VM may need much memory
+	verifying keylock.Locks       // by image
+	verified  sync.Map            // the warmStamp with which each warm image has last matched its checksums
+}
+
+// OpenStore creates the directories of the cache, and removes the incomplete files that a crash has left.
+func OpenStore(ctx context.Context, cfg StoreConfig) (*Store, error) {
+	dir := cfg.Dir.Images()
+	s := &Store{
+		cfg: cfg, log: cfg.Logger, cache: newCache(dir, cfg.Objects, cfg.Hypervisor.Share), warming: semaphore.NewWeighted(1),
+	}
+	if err := vm.PrepareDirs(ctx, cfg.Hypervisor, dir, cfg.Dir.Warm()); err != nil {
+		return nil, err
+	}
+	if err := s.cache.removePartial(); err != nil {
+		return nil, fmt.Errorf("remove incomplete downloads: %w", err)
+	}
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries { // older versions gave the files wider permissions
+		if e.Type().IsRegular() {
+			err = errors.Join(err, cfg.Hypervisor.Share(ctx, filepath.Join(dir, e.Name())))
+		}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("restrict access to cached images: %w", err)
+	}
+	return s, nil
+}
+
+// bootFiles returns the files that an instance boots from. The files that the image lacks have no key.
+func bootFiles(src *compute.Source) []compute.Blob {
+	return []compute.Blob{src.Disk, src.Kernel, src.Initrd}
+}
+
+// Has reports whether all the files of an image are cached.
+func (s *Store) Has(src *compute.Source) bool { return s.cache.has(bootFiles(src)...) }
+
+// Fetch downloads the files of an image that are not cached.
+func (s *Store) Fetch(ctx context.Context, src *compute.Source) error {
+	for _, b := range bootFiles(src) {
+		if b.Key == "" {
+			continue
+		}
+		if _, err := s.cache.file(ctx, b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// SetBoot tells spec how to boot an image. It downloads the kernel and the initrd if they are not cached.
+func (s *Store) SetBoot(ctx context.Context, src *compute.Source, spec *hypervisor.Spec) (err error) {
+	if src.Kernel.Key != "" {
+		if spec.Boot.Kernel, err = s.cache.file(ctx, src.Kernel); err != nil {
+			return err
+		}
+		if src.Initrd.Key != "" {
+			if spec.Boot.Initrd, err = s.cache.file(ctx, src.Initrd); err != nil {
+				return err
+			}
+		}
+		spec.Boot.Cmdline = src.Cmdline
+	}
+	spec.Boot.UEFI = src.UEFI
+	return nil
+}
+
+// Backing returns the cached file that a volume shares with others, or nil. It makes the file if it is missing.
+func (s *Store) Backing(ctx context.Context, v *compute.Volume) (*hypervisor.Backing, error) {
+	switch {
+	case v.Overlay:
+		path, err := s.copyOf(ctx, &v.From)
+		return &hypervisor.Backing{Path: path, Format: hypervisor.QCOW2}, err
+	case v.Base.Key != "":
+		path, err := s.cache.file(ctx, v.Base)
+		if err != nil {
+			return nil, err
+		}
+		info, err := image.Inspect(path) // the same look that let the image in; no guest writes to it
+		if image.Fault(err) != "" {
+			err = fmt.Errorf("%w: %w", ErrUnusable, err)
+		}
+		return &hypervisor.Backing{Path: path, Format: hypervisor.Format(info.Format)}, err
+	}
+	return nil, nil
+}
+
+// copyOf returns the path of the host's copy of an unencrypted snapshot. It makes the copy if there is none.
+func (s *Store) copyOf(ctx context.Context, c *compute.Content) (string, error) {
+	return s.cache.made(ctx, c.Snapshot, func(path string) error {
+		return s.cfg.Creator.Create(ctx, &hypervisor.Disk{Path: path, Format: hypervisor.QCOW2}, c.SizeGiB, c)
+	})
+}
+
+func (s *Store) copySnapshot(ctx context.Context, from *compute.Content) error {
+	_, err := s.copyOf(ctx, from)
+	return err
+}
+
+func (s *Store) prune(needed map[string]bool) ([]string, error) { return s.cache.prune(needed) }

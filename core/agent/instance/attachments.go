@@ -1,0 +1,77 @@
+package instance
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/agent/volume"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+func volumesOf(i *compute.Instance) (all []string) {
+	for _, d := range i.Disks {
+		all = append(all, d.Volume)
+	}
+	return all
+}
+
+func hasDiskWork(i *compute.Instance) bool {
+	return slices.ContainsFunc(i.Disks, func(d compute.Disk) bool { return d.State != "" })
+}
+
+// changeDisks attaches and detaches the volumes of an instance. running says whether its VM is on.
+func (c *Controller) changeDisks(ctx context.Context, i *compute.Instance, running bool) (err error) {
+	for _, d := range i.Disks {
+		if d.State == compute.Attaching {
+			err = errors.Join(err, c.attach(ctx, i, d, running))
+		}
+	}
+	for _, d := range i.Disks {
+		if d.Leaving() {
+			err = errors.Join(err, c.detach(ctx, i, d, running))
+		}
+	}
+	return err
+}
+
+func (c *Controller) attach(ctx context.Context, i *compute.Instance, d compute.Disk, running bool) error {
+	if !running {
+		return c.cfg.Compute.ReportAttachment(ctx, i.Account, i.ID, d, true)
+	}
+	err := c.cfg.Files.plugDisk(ctx, i, d)
+	if errors.Is(err, volume.ErrElsewhere) { // its arrival causes another call
+		return nil
+	}
+	if compute.Problem(err) != "" || errors.Is(err, hypervisor.ErrNoCapacity) {
+		c.log.Error("a volume cannot be attached", "volume", d.Volume, "instance", i.ID, "err", err)
+	} else if err != nil {
+		return err
+	}
+	return c.cfg.Compute.ReportAttachment(ctx, i.Account, i.ID, d, err == nil)
+}
+
+func (c *Controller) detach(ctx context.Context, i *compute.Instance, d compute.Disk, running bool) error {
+	other := func(now *compute.Instance) bool { return now.Desired != i.Desired }
+	interrupted, err := c.waitFor(ctx, i, other, func(ctx context.Context) error {
+		release, err := c.cfg.Volumes.Lock(ctx, d.Volume)
+		if err != nil {
+			return err
+		}
+		defer release()
+		if running {
+			if err := c.cfg.Files.unplugDisk(ctx, i.ID, d); err != nil {
+				return err
+			}
+		}
+		return errors.Join(c.cfg.Files.forgetKeys(ctx, i.Account, d.Volume), c.cfg.Files.keepVolume(i.ID, d.Volume))
+	})
+	switch {
+	case interrupted:
+		return nil
+	case err == nil, errors.Is(err, context.DeadlineExceeded) && d.State != compute.Busy:
+		return c.cfg.Compute.ReportAttachment(ctx, i.Account, i.ID, d, err != nil)
+	}
+	return err
+}

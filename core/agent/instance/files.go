@@ -1,0 +1,103 @@
+package instance
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// Files holds what instances have on the host's disk: their directories, consoles and saved memory, and the disks of
+// their VMs. [Store] and [NoFiles] implement it.
+type Files interface {
+	// hasImage reports whether the files of an image are cached, and fetchImage downloads those that are not.
+	hasImage(src *compute.Source) bool
+	fetchImage(ctx context.Context, src *compute.Source) error
+	// prepare makes the directory and the disks of an instance, and adds them to spec. It returns the directory of the
+	// warm image to start from, or "". The caller holds the locks of the volumes.
+	prepare(ctx context.Context, i *compute.Instance, spec *hypervisor.Spec) (warm string, err error)
+	// list returns the instances that have a directory, and those that have a saved console.
+	list() (directories, consoles []string, err error)
+	// remove removes the directory of an instance.
+	remove(id string) error
+
+	// plugDisk gives a running VM a volume, and unplugDisk takes one away. The caller of unplugDisk holds the volume's
+	// lock.
+	plugDisk(ctx context.Context, i *compute.Instance, d compute.Disk) error
+	unplugDisk(ctx context.Context, instance string, d compute.Disk) error
+	// holdsVolume reports whether a volume is in its instance's directory, where older versions kept it. keepVolume
+	// moves the volume out of there.
+	holdsVolume(instance, volume string) bool
+	keepVolume(instance, volume string) error
+	// forgetKeys makes the hypervisor forget the keys of volumes that no VM has open.
+	forgetKeys(ctx context.Context, account string, volumes ...string) error
+	// releaseVolumes deletes or keeps the files of a terminating instance's volumes. The VM must be off.
+	releaseVolumes(ctx context.Context, i *compute.Instance) error
+
+	// saveMemory saves the memory of an instance and turns its VM off.
+	saveMemory(ctx context.Context, i *compute.Instance) error
+	// hasMemory reports whether a hibernating instance has all of its memory saved.
+	hasMemory(id string) bool
+	dropMemory(id string) error
+	// restore starts a VM, paused, from saved memory or from a warm image. It returns false if the guest has to boot.
+	restore(ctx context.Context, i *compute.Instance, spec *hypervisor.Spec, warm string) (bool, error)
+	// partlyRestored reports whether a restore was interrupted.
+	partlyRestored(id string) bool
+
+	console(id string, most int) (compute.Console, error)
+	saveConsole(id string) error
+	removeSavedConsole(id string) error
+
+	// migratesLive reports whether sendVM is possible.
+	migratesLive() bool
+	// sendVM and sendDirectory transfer a running VM and an instance's directory to the target of a migration.
+	sendVM(ctx context.Context, i *compute.Instance, unmirrored []*compute.Volume) error
+	sendDirectory(ctx context.Context, i *compute.Instance) error
+	// dropMigrated removes a VM that was an end of a migration, and reports whether there was one.
+	dropMigrated(ctx context.Context, id string) (bool, error)
+}
+
+// NoFiles serves a host whose instances have no guests. Their VMs get no disks and write no console, and they have no
+// memory that could be saved or migrated.
+type NoFiles struct{ Hypervisor hypervisor.Driver }
+
+func (NoFiles) hasImage(*compute.Source) bool                     { return true }
+func (NoFiles) fetchImage(context.Context, *compute.Source) error { return nil }
+func (NoFiles) list() (directories, consoles []string, err error) { return nil, nil, nil }
+func (NoFiles) remove(string) error                               { return nil }
+
+func (NoFiles) prepare(context.Context, *compute.Instance, *hypervisor.Spec) (string, error) {
+	return "", nil
+}
+
+func (NoFiles) plugDisk(context.Context, *compute.Instance, compute.Disk) error { return nil }
+func (NoFiles) unplugDisk(context.Context, string, compute.Disk) error          { return nil }
+func (NoFiles) holdsVolume(_, _ string) bool                                    { return false }
+func (NoFiles) keepVolume(_, _ string) error                                    { return nil }
+func (NoFiles) forgetKeys(context.Context, string, ...string) error             { return nil }
+func (NoFiles) releaseVolumes(context.Context, *compute.Instance) error         { return nil }
+
+func (n NoFiles) saveMemory(ctx context.Context, i *compute.Instance) error {
+	return n.Hypervisor.Destroy(ctx, i.ID)
+}
+
+func (NoFiles) hasMemory(string) bool      { return true }
+func (NoFiles) dropMemory(string) error    { return nil }
+func (NoFiles) partlyRestored(string) bool { return false }
+
+func (NoFiles) restore(context.Context, *compute.Instance, *hypervisor.Spec, string) (bool, error) {
+	return false, nil
+}
+
+func (NoFiles) console(string, int) (compute.Console, error) { return compute.Console{}, nil }
+func (NoFiles) saveConsole(string) error                     { return nil }
+func (NoFiles) removeSavedConsole(string) error              { return nil }
+
+func (NoFiles) migratesLive() bool                                     { return false }
+func (NoFiles) sendDirectory(context.Context, *compute.Instance) error { return nil }
+func (NoFiles) dropMigrated(context.Context, string) (bool, error)     { return false, nil }
+
+func (NoFiles) sendVM(context.Context, *compute.Instance, []*compute.Volume) error {
+	return errors.ErrUnsupported
+}

@@ -1,0 +1,286 @@
+package instance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/agent/hostnet"
+	"github.com/aureole-cloud/aureole/core/agent/imagecache"
+	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/agent/volume"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// Reconciling an instance
+//
+// Starting or ending an instance changes four things that share no transaction: the store, the hypervisor, the kernel's
+// network, and files. The agent may be killed between any two changes while the guests keep running. Meanwhile the
+// owner may ask for something else, and a guest may shut down or crash by itself.
+//
+// Invariants:
+//
+//  1. The record says what is desired, and the hypervisor says what is. The queue only names instances to look at, so losing
+//     the queue loses nothing: an agent that starts enqueues every instance that is not as desired.
+//  2. Every step can be repeated. The two facts that neither the record nor the hypervisor can tell are kept as marker files:
+//     that a VM may have only part of its memory (restoringPath), and that a VM was an end of a migration (migratedPath).
+//  3. One goroutine at a time reconciles an instance. A change during a call causes another call.
+//  4. A VM is created paused. It is resumed only after its taps are behind the firewall and, if another host could take the
+//     instance over, its emulator is behind the fence.
+//  5. A state is reported only after it holds. The report that an instance is terminated releases its addresses and its
+//     capacity, so that report comes after the VM, the taps and the files are gone.
+//  6. A report names the boot that was observed, so a late report cannot be mistaken for one about a later start.
+//
+// Each call reads the record and the VM, and takes the first case of the switch in reconcile that applies. The steps of
+// a start are: download the image; make the disks; apply the firewall and make the taps; define the VM and start it
+// paused; move the taps behind the firewall; fence the emulator; resume the VM; report it as running. The steps of a
+// termination are: stop the VM; delete or keep its volumes; save its console; remove its taps, its definition and its
+// directory; report it as terminated. A call that waits for a guest gives up its worker slot, and is interrupted if the
+// owner asks for something that makes the wait pointless (waitFor).
+//
+// It would be simpler to carry out each request as a command: on StopInstances, stop the VM and report it. But a
+// command that a crash interrupts is lost or half done, and no command arrives when a guest powers off or the host
+// reboots. Each of those cases would need recovery code of its own, which would have to compare the record with the VM,
+// as reconcile does.
+
+// reconcileAndReport calls reconcile. If that fails for a pending instance, the owner sees the cause as the
+// StateReason.
+func (c *Controller) reconcileAndReport(ctx context.Context, key ID) (controller.Result, error) {
+	id := string(key)
+	err := c.reconcile(ctx, id)
+	if err == nil || ctx.Err() != nil || !hostfs.IsInstanceID(id) {
+		return controller.Result{}, err
+	}
+	i, reportErr := c.cfg.Compute.Get(ctx, c.cfg.Host, id)
+	if reportErr == nil && i != nil && i.State == compute.Pending {
+		reportErr = c.cfg.Compute.Delay(ctx, i.Account, id, i.Boot, UserMessage(err)+"; it is tried again")
+	}
+	return controller.Result{}, errors.Join(err, reportErr)
+}
+
+// reconcile compares the desired with the actual state of an instance and makes the next change. It is called
+// again after every change of either state.
+func (c *Controller) reconcile(ctx context.Context, id string) error {
+	i, err := c.cfg.Compute.Assigned(ctx, c.cfg.Host, id)
+	if err != nil {
+		return err
+	}
+	m, err := c.vmOf(ctx, id)
+	if err != nil {
+		return err
+	}
+	if i != nil && i.Host == c.cfg.Host && i.Fenced && !i.Force && i.State != compute.Stopped && on(m) && m.State == hypervisor.StatePaused {
+		if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil { // it may have just arrived, and the driver resumes a guest to shut it down
+			return err
+		}
+	}
+	switch {
+	case i == nil:
+		return c.clear(ctx, id, m)
+	case i.Host != c.cfg.Host:
+		return c.receive(ctx, i, m)
+	case i.Desired == compute.Terminated:
+		return c.terminate(ctx, i, m)
+	case i.MoveTo != "" && i.State != compute.Stopping:
+		return c.migrate(ctx, i, m)
+	case i.Imaging != "":
+		return c.restartForImage(ctx, i, m)
+	case hasDiskWork(i) && !on(m):
+		return c.changeDisks(ctx, i, false)
+	case i.Desired == compute.Stopped:
+		return c.stop(ctx, i, m)
+	case i.State == compute.Pending:
+		return c.start(ctx, i, m)
+	default:
+		return c.checkRunning(ctx, i, m)
+	}
+}
+
+// vmOf returns the VM of an instance, or nil if there is none.
+func (c *Controller) vmOf(ctx context.Context, id string) (*hypervisor.Machine, error) {
+	m, err := c.cfg.Hypervisor.Get(ctx, id)
+	switch {
+	case errors.Is(err, hypervisor.ErrNotFound):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	return &m, nil
+}
+
+func on(m *hypervisor.Machine) bool { return m != nil && m.State.On() }
+
+// checkRunning handles an instance that should be running and was reported so.
+func (c *Controller) checkRunning(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+	if !on(m) || m.State == hypervisor.StateCrashed {
+		return c.reportStopped(ctx, i, m)
+	}
+	if m.State == hypervisor.StatePaused {
+		switch m.Reason {
+		case hypervisor.ReasonUser: // the server ended between start and resume, or an administrator suspended the VM
+			return c.start(ctx, i, m)
+		case hypervisor.ReasonIOError:
+			err := controller.Idle(ctx, func() error {
+				controller.Sleep(ctx, pollEvery) // the error may stay
+				return c.resume(ctx, i)
+			})
+			return errors.Join(err, c.changeDisks(ctx, i, true))
+		}
+	}
+	if i.Reboots > i.Rebooted {
+		return c.reboot(ctx, i)
+	}
+	return errors.Join(c.cfg.Fence.EnsureFenced(ctx, i), c.changeDisks(ctx, i, true))
+}
+
+// reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is
+// left of the VM is removed by a later call of reconcile, once the store says that the instance is to be stopped or
+// terminated.
+func (c *Controller) reportStopped(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+	s := compute.Observation{Seen: compute.SeenDestroyed}
+	reason := hypervisor.ReasonDestroyed
+	restart := c.rebooted.Load() && i.State == compute.Running && !i.NoRecovery
+	if c.rebooted.Load() && i.NoRecovery {
+		s.Text = "The host was restarted, and automatic recovery is disabled"
+	}
+	if m != nil {
+		reason = m.Reason
+		if m.State == hypervisor.StateCrashed {
+			reason = hypervisor.ReasonCrashed
+			if err := c.cfg.Hypervisor.Destroy(ctx, i.ID); err != nil { // a crashed VM still has its emulator
+				return err
+			}
+		}
+	}
+	switch reason {
+	case hypervisor.ReasonGuest:
+		s.Seen = compute.SeenShutdown
+	case hypervisor.ReasonCrashed:
+		s.Seen = compute.SeenCrashed
+	case hypervisor.ReasonFailed:
+		s.Seen, s.Text = compute.SeenFailed, "The emulator did not come up"
+	case hypervisor.ReasonNone, hypervisor.ReasonLost:
+		if restart {
+			c.log.Info("starting an instance again after the host was restarted", "instance", i.ID)
+			return c.start(ctx, i, m)
+		}
+		if m != nil { // it ended while the agent did not watch, so nothing shows that it was destroyed on purpose
+			s.Seen, s.Text = compute.SeenCrashed, "The host lost the virtual machine"
+		}
+	}
+	if m == nil && restart {
+		return c.start(ctx, i, m)
+	}
+	c.log.Info("an instance ended by itself", "instance", i.ID, "reason", reason)
+	return c.report(ctx, i, s)
+}
+
+// resume lets the guest of an instance run.
+func (c *Controller) resume(ctx context.Context, i *compute.Instance) error {
+	if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil {
+		return err
+	}
+	return c.cfg.Hypervisor.Resume(ctx, i.ID)
+}
+
+// restartForImage shuts a guest down, freezes its volumes and starts it again. The instance stays running all the
+// while.
+func (c *Controller) restartForImage(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+	waits, err := c.cfg.Volumes.AwaitsShutdown(ctx, i)
+	if err != nil {
+		return err
+	}
+	defer c.queue.Add(ID(i.ID)) // for the next step
+	switch {
+	case on(m) && waits:
+		return c.stopGently(ctx, i)
+	case waits:
+		return errors.Join(c.cfg.Network.Unplug(ctx, i.ID), c.cfg.Volumes.FreezeWhileOff(ctx, i))
+	case i.Desired == compute.Running && (m == nil || m.State != hypervisor.StateRunning):
+		return c.start(ctx, i, m)
+	}
+	return c.report(ctx, i, compute.Observation{Seen: compute.SeenImaged, Text: i.Imaging})
+}
+
+// pollEvery is how often waitFor checks whether the instance has changed.
+const pollEvery = 500 * time.Millisecond
+
+// waitFor runs f, which waits for a guest, and cancels it if the instance is gone or other returns true for it. It
+// reports whether it cancelled f.
+func (c *Controller) waitFor(ctx context.Context, i *compute.Instance, other func(now *compute.Instance) bool, f func(context.Context) error) (interrupted bool, err error) {
+	waiting, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		for controller.Sleep(waiting, pollEvery) {
+			now, err := c.cfg.Compute.Get(waiting, c.cfg.Host, i.ID)
+			if err == nil && (now == nil || other(now)) {
+				cancel()
+			}
+		}
+	}()
+	err = controller.Idle(ctx, func() error { return f(waiting) })
+	return err != nil && waiting.Err() != nil && ctx.Err() == nil, err
+}
+
+// reboot asks the guest to reboot. It gives up if the instance is to be stopped or terminated meanwhile.
+func (c *Controller) reboot(ctx context.Context, i *compute.Instance) error {
+	dropped, err := c.waitFor(ctx, i, func(now *compute.Instance) bool { return now.Desired != compute.Running },
+		func(ctx context.Context) error { return c.cfg.Hypervisor.Reboot(ctx, i.ID, c.cfg.RebootGrace) })
+	if dropped {
+		return nil // the change of the row causes another call of reconcile
+	}
+	if err != nil {
+		return err
+	}
+	return c.report(ctx, i, compute.Observation{Seen: compute.SeenRebooted, Reboots: i.Reboots})
+}
+
+func (c *Controller) report(ctx context.Context, i *compute.Instance, s compute.Observation) error {
+	s.Boot, s.Host = i.Boot, c.cfg.Host
+	return c.cfg.Compute.Report(ctx, i.Account, i.ID, s)
+}
+
+// refuse reports that an instance cannot be started. It is for errors that another try would not resolve.
+func (c *Controller) refuse(ctx context.Context, i *compute.Instance, err error) error {
+	c.log.Error("an instance cannot be started", "instance", i.ID, "err", err)
+	if err := c.cfg.Hypervisor.Destroy(ctx, i.ID); err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
+		return err
+	}
+	return c.report(ctx, i, compute.Observation{Seen: compute.SeenFailed, Text: UserMessage(err)})
+}
+
+// UserMessage returns the message that the owner of the instance sees. It reveals nothing of the host.
+func UserMessage(err error) string {
+	switch {
+	case compute.Problem(err) != "":
+		return compute.Problem(err)
+	case errors.Is(err, hypervisor.ErrNoCapacity):
+		return "The host has no room for the virtual machine"
+	case errors.Is(err, volume.ErrElsewhere):
+		return "A volume is on its way from another host"
+	case errors.Is(err, imagecache.ErrUnusable):
+		return "The image cannot be read"
+	case errors.Is(err, hypervisor.ErrInvalid):
+		return "The virtual machine cannot be run on this host"
+	case errors.Is(err, hypervisor.ErrUnavailable):
+		return "The hypervisor of the host does not answer"
+	case errors.Is(err, hostnet.ErrFailed):
+		return "The network of the virtual machine could not be set up"
+	case errors.Is(err, syscall.ENOSPC):
+		return "The host has no room for the disks of the virtual machine"
+	}
+	return "The virtual machine could not be started"
+}
+
+var errName = errors.New("agent: not the name of an instance")
+
+func checkName(id string) error {
+	if !hostfs.IsInstanceID(id) {
+		return fmt.Errorf("%w: %q", errName, id)
+	}
+	return nil
+}

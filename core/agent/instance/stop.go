@@ -1,0 +1,130 @@
+package instance
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// stop stops the VM of an instance, removes it from the hypervisor and reports it as stopped.
+func (c *Controller) stop(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+	if on(m) {
+		var err error
+		if i.Force || m.State == hypervisor.StateCrashed || i.Fenced && i.State == compute.Stopped { // stopped while this host was lost
+			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
+		} else if i.Hibernated {
+			err = c.hibernate(ctx, i)
+		} else {
+			err = c.stopGently(ctx, i)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Network.Unplug(ctx, i.ID); err != nil {
+		return err
+	}
+	if m != nil {
+		if err := c.cfg.Hypervisor.Undefine(ctx, i.ID); err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Files.forgetKeys(ctx, i.Account, volumesOf(i)...); err != nil {
+		return err
+	}
+	if i.Hibernated && c.cfg.Files.hasMemory(i.ID) {
+		return c.report(ctx, i, compute.Observation{Seen: compute.SeenHibernated})
+	}
+	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
+		return err
+	}
+	return c.report(ctx, i, compute.Observation{Seen: compute.SeenStopped})
+}
+
+// stopGently asks the guest to shut down. It destroys the VM if a forced stop or a termination is requested
+// meanwhile.
+func (c *Controller) stopGently(ctx context.Context, i *compute.Instance) error {
+	forced, err := c.waitFor(ctx, i, func(now *compute.Instance) bool { return now.Force || now.Desired == compute.Terminated },
+		func(ctx context.Context) error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.StopGrace) })
+	if forced {
+		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
+	}
+	return err
+}
+
+// hibernate saves the memory of an instance and turns its VM off. If the memory cannot be saved, the guest is shut
+// down, as in EC2.
+func (c *Controller) hibernate(ctx context.Context, i *compute.Instance) error {
+	dropped, err := c.waitFor(ctx, i, func(now *compute.Instance) bool { return now.Force || now.Desired == compute.Terminated },
+		func(ctx context.Context) error { return c.cfg.Files.saveMemory(ctx, i) })
+	switch {
+	case dropped:
+		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
+	case err == nil, ctx.Err() != nil, errors.Is(err, hypervisor.ErrUnavailable), errs.KindOf(err) == errs.Unavailable, c.cfg.Files.hasMemory(i.ID):
+		return err
+	}
+	c.log.Error("an instance cannot hibernate and is shut down", "instance", i.ID, "err", err)
+	if err := errors.Join(c.cfg.Files.dropMemory(i.ID), c.resume(ctx, i)); err != nil {
+		return err
+	}
+	return c.stopGently(ctx, i)
+}
+
+// terminate removes everything of an instance from the host and then reports it as terminated.
+func (c *Controller) terminate(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+	if on(m) {
+		var err error
+		if !i.Force && (m.State == hypervisor.StateRunning || m.State == hypervisor.StateShuttingDown) {
+			err = controller.Idle(ctx, func() error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.TerminateGrace) })
+		} else {
+			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Files.releaseVolumes(ctx, i); err != nil {
+		return err
+	}
+	// An error here must not prevent the termination. The disk may be full, and the termination frees space.
+	if err := c.cfg.Files.saveConsole(i.ID); err != nil {
+		c.log.Warn("the console of an instance that ends is lost", "instance", i.ID, "err", err)
+	}
+	if err := c.clear(ctx, i.ID, m); err != nil {
+		return err
+	}
+	if err := c.report(ctx, i, compute.Observation{Seen: compute.SeenGone}); err != nil {
+		return err
+	}
+	for _, d := range i.Disks { // a snapshot for which a volume was kept may have ended before the report
+		if _, err := c.cfg.Compute.Volume(ctx, i.Account, d.Volume); errs.ReasonOf(err) == compute.VolumeNotFound {
+			if err := c.cfg.Volumes.Remove(ctx, d.Volume); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// clear removes everything of an instance from the host except its volumes.
+func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.Machine) error {
+	if _, err := c.cfg.Files.dropMigrated(ctx, id); err != nil {
+		return err
+	}
+	if on(m) {
+		if err := c.cfg.Hypervisor.Destroy(ctx, id); err != nil {
+			return err
+		}
+	}
+	if err := c.cfg.Network.Unplug(ctx, id); err != nil {
+		return err
+	}
+	if err := c.cfg.Hypervisor.Undefine(ctx, id); err != nil { // also without a VM: a power cut may have left a part of one
+		return err
+	}
+	return c.cfg.Files.remove(id)
+}

@@ -1,0 +1,292 @@
+package instance
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/hypervisor"
+	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/replica"
+)
+
+// The calls of a migration, from the source to the target.
+const (
+	// MethodDirectory transfers the directory of an instance. The target sends an empty frame when it is ready, and the
+	// source sends the end of the console log. The memory of a hibernated instance follows as a set of mirrored files.
+	MethodDirectory peer.Method = 9
+	// MethodMigrate transfers a running VM. The target sends an empty frame when it is ready. The source sends the
+	// state of the VM, an empty frame, and the guest's connections. The call ends with both VMs paused.
+	MethodMigrate peer.Method = 11
+)
+
+// migrationTimeout is how long the transfer of the memory may take, and migrationPerGiB what is added for its size.
+const migrationTimeout, migrationPerGiB = 5 * time.Minute, time.Minute
+
+func (*Store) migratesLive() bool { return true }
+
+// sendVM copies a running VM to i.MoveTo, with its volumes that have no mirror. The caller has the locks of all
+// volumes.
+func (st *Store) sendVM(ctx context.Context, i *compute.Instance, unmirrored []*compute.Volume) error {
+	var sent []string
+	for _, v := range unmirrored {
+		frozen, err := st.cfg.VolumeFiles.SendFrozen(ctx, v)
+		if err != nil {
+			return err
+		}
+		sent = append(sent, frozen...)
+	}
+	ctx, cancel := context.WithTimeout(ctx, migrationTimeout+time.Duration(i.MemoryMiB>>10)*migrationPerGiB)
+	defer cancel()
+	c, err := st.callTarget(ctx, MethodMigrate, i)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	if _, err := c.Receive(nil); err != nil {
+		return err
+	}
+	if err := os.WriteFile(st.migratedPath(i.ID), nil, 0o600); err != nil {
+		return err
+	}
+	if err := st.cfg.Hypervisor.Migrate(ctx, i.ID, &frames{c: c}); err != nil {
+		return err
+	}
+	flows, err := st.cfg.Network.ExportFlows(ctx, i.ID)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(c.Send(nil), c.Send(flows)); err != nil {
+		return err
+	}
+	if err := st.cfg.Volumes.SendFinal(ctx, unmirrored, sent); err != nil {
+		return err
+	}
+	_, err = c.Receive(nil)
+	return err
+}
+
+// processor describes the processor that guests see. The emulator would not notice that another host lacks one of its
+// features.
+func (st *Store) processor(ctx context.Context) (string, error) {
+	have, err := st.cfg.Hypervisor.Capacity(ctx)
+	if err != nil || have.Accel != hypervisor.AccelKVM {
+		return have.Arch + " " + have.Version, err
+	}
+	info, err := os.ReadFile("/proc/cpuinfo")
+	first, _, _ := strings.Cut(string(info), "\n\n")
+	all := have.Arch
+	for line := range strings.Lines(first) {
+		switch name, value, _ := strings.Cut(line, ":"); strings.TrimSpace(name) {
+		case "vendor_id", "cpu family", "model", "flags", "address sizes", "Features", "CPU implementer", "CPU part":
+			all += value
+		}
+	}
+	return all, err
+}
+
+// migratedPath returns the path of a file that says that the VM of an instance is an end of a migration. The other
+// end may have written since. So its memory must not be used for a new start, when the instance is pending.
+func (st *Store) migratedPath(id string) string {
+	return filepath.Join(st.cfg.Dir.Instance(id), "arrived")
+}
+
+// dropMigrated ends a migration to this host, and removes a VM that was part of one. It reports whether there was one.
+func (st *Store) dropMigrated(ctx context.Context, id string) (bool, error) {
+	release, err := st.arrivals.Acquire(ctx, nil, id)
+	if err != nil {
+		return false, err
+	}
+	defer release()
+	if !hostfs.Exists(st.migratedPath(id)) {
+		return false, nil
+	}
+	if err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, id), st.cfg.Network.Unplug(ctx, id)); err != nil {
+		return true, err
+	}
+	return true, hostfs.Remove(st.migratedPath(id))
+}
+
+// callTarget begins a call on the target of a migration.
+func (st *Store) callTarget(ctx context.Context, m peer.Method, i *compute.Instance) (*peer.Conn, error) {
+	processor, err := st.processor(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return st.cfg.Call(ctx, i.MoveTo, m, peer.Message{}.Bytes([]byte(i.ID)).Uint(uint64(i.MoveNumber)).Bytes([]byte(processor)))
+}
+
+// ServeMigration handles MethodMigrate. It calls cancel, which must end the call, when this host gives the migration
+// up.
+func (st *Store) ServeMigration(ctx context.Context, cancel func(), c *peer.Conn, request []byte) error {
+	return st.serveSource(ctx, cancel, c, request, st.receiveVM)
+}
+
+// ServeDirectory handles MethodDirectory. It uses cancel as ServeMigration does.
+func (st *Store) ServeDirectory(ctx context.Context, cancel func(), c *peer.Conn, request []byte) error {
+	return st.serveSource(ctx, cancel, c, request, st.receiveDirectory)
+}
+
+// receiver handles a call from the source of a migration.
+type receiver func(context.Context, *peer.Conn, *compute.Instance) error
+
+// serveSource responds to callTarget with f, if the store says that the instance migrates here.
+func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, request []byte, f receiver) error {
+	d := peer.Decoder{Rest: request}
+	id, number, theirs := string(d.Bytes()), d.Uint(), string(d.Bytes())
+	if d.Err != nil || !hostfs.IsInstanceID(id) {
+		return peer.ErrMalformed
+	}
+	release, err := st.arrivals.Acquire(ctx, cancel, id)
+	if err != nil {
+		return err
+	}
+	defer release()
+	i, err := st.cfg.Compute.Incoming(ctx, st.cfg.Host, id)
+	mine, unknown := st.processor(ctx)
+	switch {
+	case err != nil, unknown != nil:
+		return errors.Join(err, unknown)
+	case i == nil || i.Host != c.Member() || uint64(i.MoveNumber) != number:
+		return fmt.Errorf("agent: %s is not expected from %s", id, c.Member())
+	case mine != theirs && (i.State == compute.Running || i.Hibernated):
+		return errors.New("the processors of the two hosts differ")
+	}
+	return f(ctx, c, i)
+}
+
+// receiveVM starts the VM of an instance, paused, from the state that its host sends.
+func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *compute.Instance) (err error) {
+	defer func() {
+		if err != nil {
+			st.log.Warn("a migration to this host has failed", "instance", i.ID, "err", err)
+		}
+		st.cfg.VolumeFiles.ForgetArriving(volumesOf(i)...)
+	}()
+	spec, err := st.prepareArrival(ctx, i)
+	if err != nil {
+		return err
+	}
+	if err := c.Send(nil); err != nil {
+		return err
+	}
+	// Not ctx: a VM that came up after this call had ended would not be removed. The end of c ends it.
+	if err := st.cfg.Hypervisor.Restore(st.life, spec, &frames{c: c}); err != nil {
+		return err
+	}
+	flows, err := c.Receive(nil)
+	if err != nil {
+		return err
+	}
+	if err := st.cfg.Network.Plug(ctx, i.ID); err != nil {
+		return err
+	}
+	return st.cfg.Network.ImportFlows(ctx, i.ID, flows)
+}
+
+func (st *Store) prepareArrival(ctx context.Context, i *compute.Instance) (*hypervisor.Spec, error) {
+	spec := vm.NewSpec(i)
+	spec.ConsoleLog, spec.LateDisks = st.cfg.Dir.Console(i.ID), true
+	err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, i.ID), st.cfg.Network.Unplug(ctx, i.ID), st.makeDir(i.ID), os.WriteFile(st.migratedPath(i.ID), nil, 0o600),
+		st.cfg.Images.SetBoot(ctx, &i.Source, spec))
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range volumesOf(i) {
+		disk, err := st.cfg.VolumeFiles.Arriving(ctx, i.Account, id)
+		if err != nil {
+			return nil, err
+		}
+		spec.Disks = append(spec.Disks, *disk)
+	}
+	return spec, st.cfg.Network.PrepareTaps(ctx, i.ID, spec)
+}
+
+func (st *Store) memoryFiles(id string) replica.Files {
+	return replica.Files{Dir: st.cfg.Dir.Instance(id), Prefix: filepath.Base(st.memoryPath(id))}
+}
+
+// sendDirectory copies the directory of an instance to i.MoveTo. Its guest must be paused or off.
+func (st *Store) sendDirectory(ctx context.Context, i *compute.Instance) error {
+	if !hostfs.Exists(st.cfg.Dir.Instance(i.ID)) {
+		return nil
+	}
+	console, err := hypervisor.TailConsole(st.cfg.Dir.Console(i.ID), compute.MaxConsole)
+	if err != nil {
+		return err
+	}
+	c, err := st.callTarget(ctx, MethodDirectory, i)
+	if err != nil {
+		return err
+	}
+	if _, err = c.Receive(nil); err == nil {
+		err = c.Send(console)
+	}
+	if err != nil {
+		c.Close()
+		return err
+	}
+	if !i.Hibernated {
+		defer c.Close()
+		_, err := c.Receive(nil)
+		return err
+	}
+	noRecord := func(context.Context) error { return nil } // the copy counts from the commit of the migration
+	set := replica.NewSet(st.memoryFiles(i.ID), noRecord)
+	defer set.Close()
+	return set.Sync(ctx, c, nil, noRecord)
+}
+
+func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *compute.Instance) error {
+	if err := errors.Join(st.makeDir(i.ID), c.Send(nil)); err != nil {
+		return err
+	}
+	console, err := c.Receive(nil)
+	if err != nil {
+		return err
+	}
+	if err := hypervisor.SeedConsole(st.cfg.Dir.Console(i.ID), console); err != nil || !i.Hibernated {
+		return err
+	}
+	if err := hostfs.Sync(st.cfg.Dir.Instances()); err != nil {
+		return err
+	}
+	return st.memoryFiles(i.ID).Serve(c)
+}
+
+// frames is a stream of bytes in the frames of a call, up to an empty one.
+type frames struct {
+	c           *peer.Conn
+	frame, rest []byte
+	err         error
+}
+
+func (f *frames) Write(p []byte) (int, error) {
+	if len(p) == 0 {
+		return 0, nil
+	}
+	if err := f.c.Send(p); err != nil {
+		return 0, err
+	}
+	return len(p), nil
+}
+
+func (f *frames) Read(p []byte) (int, error) {
+	if len(f.rest) == 0 && f.err == nil {
+		if f.frame, f.err = f.c.Receive(f.frame); f.err == nil && len(f.frame) == 0 {
+			f.err = io.EOF
+		}
+		f.rest = f.frame
+	}
+	n := copy(p, f.rest)
+	f.rest = f.rest[n:]
+	return n, f.err
+}

@@ -1,0 +1,62 @@
+// Package keylock has locks that are named by strings, and whose holder can be asked to give way.
+//
+// It guarantees that one call takes all of its locks at once, so that callers cannot deadlock by the order of the
+// names. It needs nothing. It may not know what the names stand for.
+package keylock
+
+import (
+	"context"
+	"sync"
+)
+
+// Locks is a set of named locks. The zero value is ready for use.
+type Locks struct {
+	mu   sync.Mutex
+	held map[string]*lock
+}
+
+type lock struct {
+	free  chan struct{} // closed when the lock is released
+	yield func()        // asks the holder to release it soon; may be nil
+}
+
+// Acquire waits for the named locks. yield, unless it is nil, is called when another caller waits for one of them.
+func (l *Locks) Acquire(ctx context.Context, yield func(), names ...string) (release func(), err error) {
+	mine := &lock{free: make(chan struct{}), yield: yield}
+	for other := l.try(mine, names); other != nil; other = l.try(mine, names) {
+		if other.yield != nil {
+			other.yield()
+		}
+		select {
+		case <-other.free:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		for _, id := range names {
+			delete(l.held, id)
+		}
+		close(mine.free)
+	}, nil
+}
+
+// try takes all the locks, or returns one that is in the way. Nobody waits while holding one, so there is no deadlock.
+func (l *Locks) try(mine *lock, names []string) *lock {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range names {
+		if other := l.held[id]; other != nil {
+			return other
+		}
+	}
+	if l.held == nil {
+		l.held = map[string]*lock{}
+	}
+	for _, id := range names {
+		l.held[id] = mine
+	}
+	return nil
+}

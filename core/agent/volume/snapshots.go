@@ -1,0 +1,146 @@
+package volume
+
+import (
+	"context"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/hypervisor"
+)
+
+// freeze gives the unfrozen snapshot of a volume its instant, together with the others of its group. off says that the
+// guest was shut down for it.
+func (c *Controller) freeze(ctx context.Context, v *compute.Volume, off bool) error {
+	f := v.Unfrozen()
+	if f == nil || f.WhenOff && !off && v.Instance != "" {
+		return nil
+	}
+	release, err := c.locks.Acquire(ctx, nil, f.Group...)
+	if err != nil {
+		return err
+	}
+	defer release()
+	members, err := c.cfg.Compute.FreezeGroup(ctx, v)
+	if err != nil {
+		return err
+	}
+	layers := map[string]uint32{}
+	disks := map[string][]hypervisor.Disk{} // by instance
+	for _, m := range members {
+		f := m.Unfrozen()
+		d, err := c.cfg.Files.prepareFreeze(ctx, m)
+		if problem := compute.Problem(err); problem != "" {
+			err = c.cfg.Compute.FailSnapshot(ctx, f.Snapshot, problem)
+		}
+		if err != nil {
+			return err
+		}
+		if layers[m.ID] = f.Layer; d != nil {
+			disks[m.Instance] = append(disks[m.Instance], *d)
+		}
+	}
+	for instance, list := range disks {
+		if err := c.cfg.Hypervisor.FreezeDisks(ctx, instance, list); err != nil {
+			return err
+		}
+	}
+	return c.cfg.Compute.VolumesFrozen(ctx, v.Account, layers)
+}
+
+// FreezeWhileOff freezes the volumes of an instance whose VM is off, as far as snapshots wait for that.
+func (c *Controller) FreezeWhileOff(ctx context.Context, i *compute.Instance) error {
+	for _, d := range i.Disks {
+		v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, d.Volume)
+		if err == nil && v != nil {
+			err = c.freeze(ctx, v, true)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AwaitsShutdown reports whether a snapshot of one of an instance's volumes waits for the guest to shut down.
+func (c *Controller) AwaitsShutdown(ctx context.Context, i *compute.Instance) (bool, error) {
+	for _, d := range i.Disks {
+		v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, d.Volume)
+		if err != nil || v != nil && v.Unfrozen() != nil && v.Unfrozen().WhenOff {
+			return err == nil, err
+		}
+	}
+	return false, nil
+}
+
+// reconcileSnapshots merges the layers of a volume that no snapshot needs, and stores its oldest pending snapshot. If
+// there is none, it fills the volume.
+func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
+	v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, id)
+	if err != nil || v == nil || v.Unfrozen() != nil || len(v.Pending) == 0 && (v.Deleting || v.Moving) {
+		return err
+	}
+	if len(v.Pending) == 0 && !v.Unmerged {
+		return c.fill(ctx, v)
+	}
+	if err := c.uploads.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer c.uploads.Release(1)
+	s, err := c.merge(ctx, v)
+	problem := compute.Problem(err)
+	switch {
+	case err != nil && problem == "":
+		return err
+	case len(v.Pending) == 0: // after a problem the layers stay until the next snapshot
+		return c.cfg.Compute.VolumeMerged(ctx, v)
+	case problem != "":
+		return c.cfg.Compute.FailSnapshot(ctx, v.Pending[0].Snapshot, problem)
+	}
+	return c.cfg.Files.storeSnapshot(ctx, s, v.Pending[0])
+}
+
+// merge merges the frozen layers that no pending snapshot needs into the lowest, and returns what is left. It gives way
+// to whoever needs the volume, and is then tried again.
+func (c *Controller) merge(ctx context.Context, v *compute.Volume) (*stack, error) {
+	ctx, yield := context.WithCancel(ctx)
+	defer yield()
+	release, err := c.locks.Acquire(ctx, yield, v.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	for {
+		s, err := c.cfg.Files.open(ctx, v.Account, v.ID)
+		if err != nil {
+			return nil, err
+		}
+		if done, err := c.cfg.Files.mergeStep(ctx, s); done || err != nil {
+			return s, err
+		}
+	}
+}
+
+// yieldPause is how long an interrupted fill leaves the lock of its volume to the caller that asked for it.
+const yieldPause = 200 * time.Millisecond
+
+// fill copies the blocks that a volume lacks from its snapshot. It gives way to whoever needs the volume.
+func (c *Controller) fill(ctx context.Context, v *compute.Volume) error {
+	if !v.Filling || v.Error != "" {
+		return nil
+	}
+	filling, yield := context.WithCancel(ctx)
+	defer yield()
+	release, err := c.locks.Acquire(ctx, yield, v.ID)
+	if err != nil {
+		return err
+	}
+	err = c.cfg.Files.fill(filling, v)
+	release()
+	if filling.Err() != nil {
+		controller.Sleep(ctx, yieldPause)
+		c.snapshots.Add(ID(v.ID))
+		return nil
+	}
+	return c.records.reportStall(ctx, v, err)
+}

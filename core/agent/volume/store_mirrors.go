@@ -1,0 +1,173 @@
+package volume
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/replica"
+)
+
+// Every change of a mirrored volume's files goes through its replica.Set. VMs and tools open the files as exports of
+// the agent. qemu's own mirror job would not do: if its target fails, it acknowledges the write and goes on alone.
+
+// MethodMirror is the call by which the host of a volume sends the volume to the mirror host. See [Store.ServeMirror].
+const MethodMirror peer.Method = 10
+
+var errNoSocket = errs.New(errs.Invalid, "", "The path of the host's instance folder is too long for mirrored volumes")
+
+func (st *Store) mirrorFiles(volume string) replica.Files {
+	return replica.Files{Dir: st.cfg.Dir.Volumes(), Prefix: volume + "."}
+}
+
+func (st *Store) openSet(id string) *replica.Set {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if set := st.sets[id]; set != nil && !set.Closed() {
+		return set
+	}
+	return nil
+}
+
+func (st *Store) allSets() map[string]*replica.Set {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return maps.Clone(st.sets)
+}
+
+// mirrorOf returns the set of a mirrored volume of this host.
+func (st *Store) mirrorOf(ctx context.Context, v *compute.Volume) (*replica.Set, error) {
+	if set := st.openSet(v.ID); set != nil {
+		return set, nil
+	}
+	if _, err := st.records.own(ctx, v.Account, v.ID); err != nil { // so that a late call does not end the connection of its host
+		return nil, err
+	}
+	release, err := st.roles.Acquire(ctx, nil, v.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if set := st.openSet(v.ID); set != nil {
+		return set, nil
+	}
+	if v, err = st.records.own(ctx, v.Account, v.ID); err != nil {
+		return nil, err
+	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.sets[v.ID] = st.newSet(v)
+	return st.sets[v.ID], nil
+}
+
+func (st *Store) newSet(v *compute.Volume) *replica.Set {
+	return replica.NewSet(st.mirrorFiles(v.ID), func(ctx context.Context) error {
+		now, err := st.records.own(ctx, v.Account, v.ID)
+		if err != nil {
+			return err
+		}
+		if err := st.check(now); err != nil { // the copy is all that is left
+			return err
+		}
+		if now.Protected() {
+			st.log.Warn("a volume goes on without its mirror until that is in sync again", "volume", v.ID, "mirror", now.Second)
+		}
+		return st.cfg.Compute.CopyStale(ctx, now)
+	})
+}
+
+// closeMirror makes all reads and writes of a mirrored volume fail for those who have it open.
+func (st *Store) closeMirror(id string) {
+	st.mu.Lock()
+	set := st.sets[id]
+	delete(st.sets, id)
+	st.mu.Unlock()
+	if set != nil {
+		set.Close()
+	}
+}
+
+// callMirrorHost connects to [Store.ServeMirror] on the mirror host of a volume.
+func (st *Store) callMirrorHost(ctx context.Context, v *compute.Volume) (*peer.Conn, error) {
+	return st.cfg.Call(ctx, v.Second, MethodMirror, peer.Message{}.Bytes([]byte(v.Account)).Bytes([]byte(v.ID)).Uint(uint64(v.Turn)))
+}
+
+func (st *Store) syncMirror(ctx context.Context, v *compute.Volume) error {
+	record := func(ctx context.Context) error { return st.cfg.Compute.CopyInSync(ctx, v) }
+	set, err := st.mirrorOf(ctx, v)
+	if err != nil || v.InSync && set.InSync() {
+		return err
+	}
+	if err := st.transfers.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer st.transfers.Release(1)
+	c, err := st.callMirrorHost(st.life, v)
+	if err != nil {
+		return err
+	}
+	if err = set.Sync(ctx, c, nil, record); err == nil {
+		st.log.Info("the mirror of a volume is in sync", "volume", v.ID, "mirror", v.Second)
+	}
+	return err
+}
+
+func (st *Store) staleMirrors() (volumes []string) {
+	for id, set := range st.allSets() {
+		if !set.InSync() {
+			volumes = append(volumes, id)
+		}
+	}
+	return volumes
+}
+
+// ServeMirror handles MethodMirror: it keeps the files that the host of a volume sends. It calls cancel, which must end
+// the call, when this host needs the files for something else.
+func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, request []byte) error {
+	d := peer.Decoder{Rest: request}
+	account, id, epoch := string(d.Bytes()), string(d.Bytes()), d.Uint()
+	if d.Err != nil || !hostfs.IsVolumeID(id) {
+		return peer.ErrMalformed
+	}
+	var fetch sync.WaitGroup
+	defer fetch.Wait()
+	if _, err := st.expectedMirror(ctx, c.Member(), account, id, epoch); err != nil { // so that a late call ends no other
+		return err
+	}
+	release, err := st.roles.Acquire(ctx, cancel, id)
+	if err != nil {
+		return err
+	}
+	defer release()
+	v, err := st.expectedMirror(ctx, c.Member(), account, id, epoch)
+	if err != nil {
+		return err
+	}
+	if st.closeMirror(id); v.Mirrored {
+		fetch.Go(func() { st.standBy(ctx, v) })
+	}
+	return st.mirrorFiles(id).Serve(c)
+}
+
+// expectedMirror returns a volume if the store says that a host is to send it here.
+func (st *Store) expectedMirror(ctx context.Context, from, account, id string, epoch uint64) (*compute.Volume, error) {
+	v, err := st.cfg.Compute.Volume(ctx, account, id)
+	if err == nil && (v.Host != from || v.Second != st.cfg.Host || uint64(v.Turn) != epoch) {
+		err = fmt.Errorf("agent: no mirror of %s is expected from %s", id, from)
+	}
+	return v, err
+}
+
+// standBy fetches the image below a mirror, so that a recovery need not wait for it. A mirror needs no key.
+func (st *Store) standBy(ctx context.Context, v *compute.Volume) {
+	err := st.ForgetKeys(ctx, v.Account, v.ID)
+	if _, fetched := st.backingOf(ctx, v); errors.Join(err, fetched) != nil && ctx.Err() == nil {
+		st.log.Warn("a mirror is not prepared for a recovery", "volume", v.ID, "err", errors.Join(err, fetched))
+	}
+}
