@@ -34,9 +34,9 @@ type Config struct {
 // Controller reconciles the volumes of a host. Each volume is a key in three queues, so that it can be frozen again or
 // resized while a snapshot is stored or its mirror is synchronized.
 type Controller struct {
-	cfg     Config
-	log     *slog.Logger
-	records records
+	cfg      Config
+	log      *slog.Logger
+	reporter reporter
 
 	locks   keylock.Locks       // by volume; see Lock
 	syncing keylock.Locks       // by volume; held while its mirror is synchronized
@@ -49,7 +49,7 @@ type Controller struct {
 // New returns a Controller that does nothing until Run is called.
 func New(cfg Config) *Controller {
 	c := &Controller{
-		cfg: cfg, log: cfg.Logger, records: records{cfg.Host, cfg.Compute, cfg.Logger},
+		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger},
 		uploads: semaphore.NewWeighted(diskfile.MaxTransfers),
 	}
 	c.volumes = c.newQueue("volume", c.reconcileVolume)
@@ -236,7 +236,7 @@ func (c *Controller) checkFiles(ctx context.Context, account, id string) error {
 		return err
 	}
 	defer release()
-	v, err := c.records.own(ctx, account, id)
+	v, err := c.reporter.own(ctx, account, id)
 	if errs.KindOf(err) == errs.NotFound || errors.Is(err, ErrElsewhere) {
 		return nil
 	} else if err != nil {

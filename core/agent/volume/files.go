@@ -52,23 +52,23 @@ type Files interface {
 
 // NoFiles holds the volumes of a host whose instances have no guests. Nothing can write to such a volume, so the volume
 // is only its record: its snapshots are empty, and its mirror is in sync as soon as it has a host.
-type NoFiles struct{ records records }
+type NoFiles struct{ reporter reporter }
 
 // NewNoFiles returns the NoFiles of a host.
 func NewNoFiles(host string, service *compute.Service, log *slog.Logger) NoFiles {
-	return NoFiles{records{host, service, log}}
+	return NoFiles{reporter{host, service, log}}
 }
 
 func (n NoFiles) open(ctx context.Context, account, id string) (*stack, error) {
-	v, err := n.records.own(ctx, account, id)
+	v, err := n.reporter.own(ctx, account, id)
 	if err != nil {
 		return nil, err
 	}
-	return &stack{Volume: v}, n.records.reportOpened(ctx, v, nil)
+	return &stack{Volume: v}, n.reporter.reportOpened(ctx, v, nil)
 }
 
 func (n NoFiles) storeSnapshot(ctx context.Context, _ *stack, f compute.Freeze) error {
-	return n.records.compute.StoreSnapshot(ctx, f.Snapshot, "", nil)
+	return n.reporter.compute.StoreSnapshot(ctx, f.Snapshot, "", nil)
 }
 
 func (n NoFiles) syncMirror(ctx context.Context, v *compute.Volume) error {
@@ -83,7 +83,7 @@ func (n NoFiles) sendFinal(ctx context.Context, v *compute.Volume, _ []string) e
 }
 
 func (n NoFiles) sendDetached(ctx context.Context, v *compute.Volume) error {
-	return n.records.compute.CopyInSync(ctx, v)
+	return n.reporter.compute.CopyInSync(ctx, v)
 }
 
 // fill fails. Only a Store marks a volume as being filled.

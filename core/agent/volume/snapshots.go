@@ -142,5 +142,5 @@ func (c *Controller) fill(ctx context.Context, v *compute.Volume) error {
 		c.snapshots.Add(ID(v.ID))
 		return nil
 	}
-	return c.records.reportStall(ctx, v, err)
+	return c.reporter.reportStall(ctx, v, err)
 }

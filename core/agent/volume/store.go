@@ -44,12 +44,12 @@ type Backings interface {
 
 // Store keeps volumes as files on the host's disk. It is safe for concurrent use.
 type Store struct {
-	cfg     StoreConfig
-	log     *slog.Logger
-	records records
-	life    context.Context // for connections that outlive the call that opens them
-	work    sync.WaitGroup
-	socket  string // at which snapshots and mirrored layers are exported; empty if they are not
+	cfg      StoreConfig
+	log      *slog.Logger
+	reporter reporter
+	life     context.Context // for connections that outlive the call that opens them
+	work     sync.WaitGroup
+	socket   string // at which snapshots and mirrored layers are exported; empty if they are not
 
 	// A volume's lock in roles is held while its mirror is received or removed, and while its set is made. So a host
 	// that takes over a volume has ended the connection from the former host.
@@ -72,7 +72,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 		return nil, fmt.Errorf("tidy the directory of volumes: %w", err)
 	}
 	return &Store{
-		cfg: cfg, log: cfg.Logger, records: records{cfg.Host, cfg.Compute, cfg.Logger}, life: life,
+		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, life: life,
 		transfers: semaphore.NewWeighted(diskfile.MaxTransfers),
 		sets:      map[string]*replica.Set{}, arriving: map[string]*compute.Volume{},
 	}, nil
@@ -97,7 +97,7 @@ func (st *Store) Disk(ctx context.Context, account, id string) (*hypervisor.Disk
 }
 
 func (st *Store) open(ctx context.Context, account, id string) (*stack, error) {
-	v, err := st.records.own(ctx, account, id)
+	v, err := st.reporter.own(ctx, account, id)
 	if err != nil {
 		return nil, err
 	}
@@ -111,7 +111,7 @@ func (st *Store) open(ctx context.Context, account, id string) (*stack, error) {
 	if err == nil && v.Mirrored {
 		s.mirror, err = st.mirrorOf(ctx, v)
 	}
-	return s, st.records.reportOpened(ctx, v, err)
+	return s, st.reporter.reportOpened(ctx, v, err)
 }
 
 func (st *Store) makeVolume(ctx context.Context, s *stack) error {

@@ -78,7 +78,7 @@ func (st *Store) openExport(ctx context.Context, volume string) (nbd.Export, err
 		return nil, fmt.Errorf("%.64q is no volume that is being filled", volume)
 	}
 	r, err := st.cfg.Compute.OpenContent(ctx, &v.From)
-	return export{r, st, v}, st.records.reportStall(ctx, v, err)
+	return export{r, st, v}, st.reporter.reportStall(ctx, v, err)
 }
 
 // export is the snapshot of a volume. It tells the owner what its readers only see as an I/O error.
@@ -90,7 +90,7 @@ type export struct {
 
 // Read implements nbd.Export.
 func (e export) Read(ctx context.Context, p []byte, offset int64) error {
-	return e.store.records.reportStall(ctx, e.volume, e.Reader.Read(ctx, p, offset))
+	return e.store.reporter.reportStall(ctx, e.volume, e.Reader.Read(ctx, p, offset))
 }
 
 // exported returns a volume that may be exported, or nil.

@@ -46,7 +46,7 @@ func (st *Store) mirrorOf(ctx context.Context, v *compute.Volume) (*replica.Set,
 	if set := st.openSet(v.ID); set != nil {
 		return set, nil
 	}
-	if _, err := st.records.own(ctx, v.Account, v.ID); err != nil { // so that a late call does not end the connection of its host
+	if _, err := st.reporter.own(ctx, v.Account, v.ID); err != nil { // so that a late call does not end the connection of its host
 		return nil, err
 	}
 	release, err := st.roles.Acquire(ctx, nil, v.ID)
@@ -57,7 +57,7 @@ func (st *Store) mirrorOf(ctx context.Context, v *compute.Volume) (*replica.Set,
 	if set := st.openSet(v.ID); set != nil {
 		return set, nil
 	}
-	if v, err = st.records.own(ctx, v.Account, v.ID); err != nil {
+	if v, err = st.reporter.own(ctx, v.Account, v.ID); err != nil {
 		return nil, err
 	}
 	st.mu.Lock()
@@ -68,7 +68,7 @@ func (st *Store) mirrorOf(ctx context.Context, v *compute.Volume) (*replica.Set,
 
 func (st *Store) newSet(v *compute.Volume) *replica.Set {
 	return replica.NewSet(st.mirrorFiles(v.ID), func(ctx context.Context) error {
-		now, err := st.records.own(ctx, v.Account, v.ID)
+		now, err := st.reporter.own(ctx, v.Account, v.ID)
 		if err != nil {
 			return err
 		}
