@@ -1,8 +1,10 @@
 // Package controlstore holds what the packages with rows in the control shard (accounts, keys, networks, instances) share:
-// the encoding of records, the kinds of the store's errors, and copies of rows in memory that follow the store.
+// transactions, the encoding of records, the kinds of the store's errors, and copies of rows in memory that follow the
+// store. New kinds of records are encoded by [Schema].
 //
 // # Guarantees
 //
+//   - [Update] commits a change at most once, and plans it at most [MaxAttempts] times.
 //   - [Schema.Decode] reads what [Schema.Encode] wrote. It refuses a record of a newer program with [ErrSchema] instead
 //     of reading part of it, and bytes that are no record with [ErrMalformed].
 //   - A [Follower] applies every commit, in order and without gaps. If it loses the watch, it lists all rows again;
