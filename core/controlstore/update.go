@@ -85,6 +85,18 @@ func View(ctx context.Context, store kv.Store, op string, read func(kv.View) err
 	return Failed(op, read(v))
 }
 
+// Counter returns the value of a counter, which is zero if the row does not exist. A plan that has the condition
+// IfCounterAtMost checks the counter first, so that a full quota is reported and not retried as a conflict.
+func Counter(v kv.View, row []byte) (int64, error) {
+	value, err := v.Get(row)
+	if errors.Is(err, kv.ErrNotFound) {
+		return 0, nil
+	} else if err != nil {
+		return 0, err
+	}
+	return kv.DecodeCounter(value.Data)
+}
+
 // backOff waits for a random time that grows with the attempt, so that requests which keep conflicting spread out.
 func backOff(ctx context.Context, attempt int) error {
 	if attempt < attemptsWithoutBackoff {

@@ -68,7 +68,7 @@ func (s *Service) CreateAccessKey(ctx context.Context, account, name, id string,
 
 // DeleteAccessKey deletes an access key. Requests that it signs are refused from then on.
 func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
-	return s.retry(ctx, "iam.DeleteAccessKey", id, func(b *kv.Batch) error {
+	return s.update(ctx, "iam.DeleteAccessKey", func(b *kv.Batch) error {
 		d := s.mu.dir
 		u, ok := d.lookup(Holder{KindUser, d.keys[id].Account, d.keys[id].User}).(*userRecord)
 		switch {
@@ -88,7 +88,7 @@ func (s *Service) DeleteAccessKey(ctx context.Context, id string) error {
 // SetAccessKey activates or deactivates an access key. Requests that an inactive key signs are refused as if the key did
 // not exist.
 func (s *Service) SetAccessKey(ctx context.Context, id string, on bool) error {
-	return s.retry(ctx, "iam.SetAccessKey", id, func(b *kv.Batch) error {
+	return s.update(ctx, "iam.SetAccessKey", func(b *kv.Batch) error {
 		k, ok := s.mu.dir.keys[id]
 		switch {
 		case !ok:

@@ -31,7 +31,7 @@ func (a accountRecord) public() Account {
 
 // updateAccount commits what f changes in an account.
 func (s *Service) updateAccount(ctx context.Context, op, id string, f func(*directory, *accountRecord) error) error {
-	return s.retry(ctx, op, id, func(b *kv.Batch) error {
+	return s.update(ctx, op, func(b *kv.Batch) error {
 		a, ok := s.mu.dir.accounts[id]
 		if !ok {
 			return noAccount(id)

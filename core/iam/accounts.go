@@ -21,7 +21,7 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 	if err := cmp.Or(checkText("display name", name), checkText("e-mail address", email)); err != nil {
 		return made, err
 	}
-	err = s.retry(ctx, "iam.CreateAccount", name, func(b *kv.Batch) error {
+	err = s.update(ctx, "iam.CreateAccount", func(b *kv.Batch) error {
 		d := s.mu.dir
 		if len(d.accounts) >= MaxAccounts {
 			return overQuota("Accounts", MaxAccounts)

@@ -15,7 +15,7 @@ const rootName = "root"
 // ensureRoot makes the root account on the first start. On later starts it replaces the root's access key if o has another
 // one. It refuses another account id, because all resources belong to the first one.
 func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
-	return s.retry(ctx, "iam.Open", rootName, func(b *kv.Batch) error {
+	return s.update(ctx, "iam.Open", func(b *kv.Batch) error {
 		switch root := s.mu.dir.root; {
 		case root.Account == "":
 			u, key, err := s.planUser(b, rootName, CreateUserOptions{AccountID: o.AccountID, AccessKeyID: o.AccessKeyID, Secret: o.Secret})

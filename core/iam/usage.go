@@ -104,7 +104,7 @@ func (s *Service) saveUsage(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the server may be waiting to stop
 	defer cancel()
 	saved := map[*usage]int64{}
-	err := s.retry(ctx, "iam.SaveUsage", "", func(b *kv.Batch) error {
+	err := s.update(ctx, "iam.SaveUsage", func(b *kv.Batch) error {
 		clear(saved)
 		for id, u := range s.mu.dir.usage {
 			if latest := u.latest.Load(); latest > u.stored.Load() && len(saved) < kv.MaxBatchSize/2 {

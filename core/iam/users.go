@@ -55,7 +55,7 @@ func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptio
 	if err := o.validate(name); err != nil {
 		return u, key, err
 	}
-	err = s.retry(ctx, "iam.CreateUser", name, func(b *kv.Batch) (err error) {
+	err = s.update(ctx, "iam.CreateUser", func(b *kv.Batch) (err error) {
 		u, key, err = s.planUser(b, name, o)
 		return err
 	})

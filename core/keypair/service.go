@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -103,48 +104,29 @@ func (s *Service) put(ctx context.Context, account string, p Pair, set tags.Set)
 	return p, errs.Wrap("keypair.put", errs.Internal, err)
 }
 
-// attempts is how often Delete tries again if other commits change the same key pair.
-const attempts = 16
-
 // Delete deletes the key pair with the given name, or with the given id if name is empty. If there is none, removed is
 // false and err is nil.
 func (s *Service) Delete(ctx context.Context, account, name, id string) (p Pair, removed bool, err error) {
-	for range attempts {
-		if p, removed, err = s.remove(ctx, account, name, id); !errors.Is(err, kv.ErrConditionFailed) {
-			break
+	err = controlstore.UpdateView(ctx, s.store, "keypair.Delete", func(v kv.View, b *kv.Batch) (err error) {
+		if name != "" {
+			p, err = Get(v, account, name)
+		} else {
+			p, err = GetByID(v, account, id)
 		}
-	}
-	return p, removed, errs.Wrap("keypair.Delete", errs.Internal, err)
-}
-
-func (s *Service) remove(ctx context.Context, account, name, id string) (_ Pair, removed bool, err error) {
-	v, err := s.store.View(ctx, kv.Control)
-	if err != nil {
-		return Pair{}, false, err
-	}
-	defer func() { err = errors.Join(err, v.Close()) }()
-	var p Pair
-	if name != "" {
-		p, err = Get(v, account, name)
-	} else {
-		p, err = GetByID(v, account, id)
-	}
+		if err != nil {
+			return err
+		}
+		b.IfExists(idRow(account, p.ID))
+		b.Delete(nameRow(account, p.Name))
+		b.Delete(idRow(account, p.ID))
+		b.Add(countRow(account), -1)
+		tags.Delete(b, account, p.ID)
+		return nil
+	})
 	if errs.ReasonOf(err) == NotFound {
 		return Pair{}, false, nil
 	}
-	if err != nil {
-		return Pair{}, false, err
-	}
-	var b kv.Batch
-	b.IfExists(idRow(account, p.ID))
-	b.Delete(nameRow(account, p.Name))
-	b.Delete(idRow(account, p.ID))
-	b.Add(countRow(account), -1)
-	tags.Delete(&b, account, p.ID)
-	if _, err := s.store.Commit(ctx, kv.Control, &b); err != nil {
-		return Pair{}, false, err
-	}
-	return p, true, nil
+	return p, err == nil, err
 }
 
 // Tagged is a key pair and its tags.

@@ -2,7 +2,6 @@ package kms
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"slices"
 
@@ -40,16 +39,10 @@ func (s *Service) update(ctx context.Context, of Key, fn func(*key) error) error
 // commit commits the batch that plan fills. It begins again if a row that plan read has changed meanwhile.
 func (s *Service) commit(ctx context.Context, plan func(*kv.Batch) error) error {
 	defer s.drop()
-	for {
+	return controlstore.Update(ctx, s.store, "kms.commit", func(b *kv.Batch) error {
 		s.drop()
-		var b kv.Batch
-		if err := plan(&b); err != nil || b.Len() == 0 {
-			return err
-		}
-		if _, err := s.store.Commit(ctx, kv.Control, &b); !errors.Is(err, kv.ErrConditionFailed) || ctx.Err() != nil {
-			return controlstore.Failed("kms.commit", err)
-		}
-	}
+		return plan(b)
+	})
 }
 
 // clone returns a copy of k that may be changed.

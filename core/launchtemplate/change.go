@@ -20,26 +20,9 @@ const limitExceeded errs.Reason = "LaunchTemplateLimitExceeded"
 
 var validName = regexp.MustCompile(`^[a-zA-Z0-9()./_-]{3,128}$`)
 
-// transact commits the batch that plan fills. It begins again if what plan read has changed meanwhile.
-func (s *Service) transact(ctx context.Context, plan func(kv.View, *kv.Batch) error) error {
-	for {
-		var b kv.Batch
-		if err := s.view(ctx, func(v kv.View) error { return plan(v, &b) }); err != nil || b.Len() == 0 {
-			return err
-		}
-		_, err := s.store.Commit(ctx, kv.Control, &b)
-		switch failed, ok := errors.AsType[*kv.ConditionError](err); {
-		case !ok || ctx.Err() != nil:
-			return controlstore.Failed("launchtemplate.transact", err)
-		case failed.Kind == kv.CondAtMost:
-			return errs.New(errs.Limit, limitExceeded, "An account has at most %d launch templates.", MaxTemplates)
-		}
-	}
-}
-
 // change commits what f changes in a template and adds to the batch.
 func (s *Service) change(ctx context.Context, r Ref, f func(kv.View, *kv.Batch, *Template) error) (t Template, err error) {
-	err = s.transact(ctx, func(v kv.View, b *kv.Batch) (err error) {
+	err = controlstore.UpdateView(ctx, s.store, "launchtemplate.change", func(v kv.View, b *kv.Batch) (err error) {
 		if t, err = find(v, r); err == nil {
 			err = f(v, b, &t)
 			b.IfRevision(templateRow(r.Account, t.ID), t.revision)
@@ -68,7 +51,7 @@ func (s *Service) Create(ctx context.Context, account, name string, first Versio
 		return t, errs.New(errs.Invalid, "InvalidLaunchTemplateName.MalformedException",
 			"A launch template name must be between 3 and 128 characters, and may contain letters, numbers, and the following characters: - ( ) . / _.")
 	}
-	err = s.transact(ctx, func(v kv.View, b *kv.Batch) error {
+	err = controlstore.UpdateView(ctx, s.store, "launchtemplate.Create", func(v kv.View, b *kv.Batch) error {
 		made, seen, err := token.Lookup(v)
 		if err == nil && seen {
 			t, err = find(v, Ref{Account: account, ID: made[0]})
@@ -78,6 +61,9 @@ func (s *Service) Create(ctx context.Context, account, name string, first Versio
 		}
 		if _, err := v.Get(nameRow(account, name)); !errors.Is(err, kv.ErrNotFound) {
 			return cmp.Or[error](err, errs.New(errs.Exists, "InvalidLaunchTemplateName.AlreadyExistsException", "Launch template name already in use."))
+		}
+		if n, err := controlstore.Counter(v, countRow(account)); err != nil || n >= MaxTemplates {
+			return cmp.Or[error](err, errs.New(errs.Limit, limitExceeded, "An account has at most %d launch templates.", MaxTemplates))
 		}
 		t = Template{ID: ids.New(ids.LaunchTemplate), Name: name, Created: first.Created, CreatedBy: first.CreatedBy, Default: 1}
 		err = t.add(b, account, &first)
@@ -137,7 +123,7 @@ func (s *Service) DeleteVersions(ctx context.Context, r Ref, numbers []int64) (t
 
 // Delete deletes a template and its versions.
 func (s *Service) Delete(ctx context.Context, r Ref) (t Template, err error) {
-	err = s.transact(ctx, func(v kv.View, b *kv.Batch) (err error) {
+	err = controlstore.UpdateView(ctx, s.store, "launchtemplate.change", func(v kv.View, b *kv.Batch) (err error) {
 		if t, err = find(v, r); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -39,7 +40,7 @@ func findFleet(v kv.View, account, id string) (f Fleet, err error) {
 // PutFleet stores a fleet. One that exists, because its request is repeated, keeps its time, state and tags.
 func (s *Service) PutFleet(ctx context.Context, account string, f Fleet) error {
 	row := fleetRow(account, f.ID)
-	return s.transact(ctx, func(v kv.View, b *kv.Batch) error {
+	return controlstore.UpdateView(ctx, s.store, "launchtemplate.fleet", func(v kv.View, b *kv.Batch) error {
 		var old Fleet
 		switch revision, err := read(v, row, &old); {
 		case errors.Is(err, kv.ErrNotFound):
@@ -69,7 +70,7 @@ func (s *Service) Fleet(ctx context.Context, account, id string) (f Fleet, err e
 
 // DeleteFleet marks a fleet as deleted.
 func (s *Service) DeleteFleet(ctx context.Context, account, id string) error {
-	return s.transact(ctx, func(v kv.View, b *kv.Batch) error {
+	return controlstore.UpdateView(ctx, s.store, "launchtemplate.fleet", func(v kv.View, b *kv.Batch) error {
 		f, err := findFleet(v, account, id)
 		f.Deleted = true
 		b.IfRevision(fleetRow(account, id), f.revision)
@@ -81,7 +82,7 @@ func (s *Service) DeleteFleet(ctx context.Context, account, id string) error {
 // PruneFleets looks at the few fleets that follow an id, and removes those that are over. Ids are random, so a call for each
 // new fleet keeps the share of those small.
 func (s *Service) PruneFleets(ctx context.Context, account, from string, over func(*Fleet) (bool, error)) error {
-	return s.transact(ctx, func(v kv.View, b *kv.Batch) (err error) {
+	return controlstore.UpdateView(ctx, s.store, "launchtemplate.fleet", func(v kv.View, b *kv.Batch) (err error) {
 		it := v.Scan(kv.ScanOptions{Lower: fleetRow(account, from), Upper: keys.PrefixEnd(fleetRow(account, ""))})
 		defer func() { err = errors.Join(err, it.Close()) }()
 		for n, ok := 0, it.First(); ok && n < pruneAtOnce; n, ok = n+1, it.Next() {

@@ -12,7 +12,6 @@
 package launchtemplate
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -97,11 +96,7 @@ func read(v kv.View, row []byte, record any) (kv.Index, error) {
 }
 
 func (s *Service) view(ctx context.Context, f func(kv.View) error) error {
-	v, err := s.store.View(ctx, kv.Control)
-	if err == nil {
-		err = cmp.Or(f(v), v.Close())
-	}
-	return controlstore.Failed("launchtemplate.view", err)
+	return controlstore.View(ctx, s.store, "launchtemplate.view", f)
 }
 
 // NameNotFound is the reason for a name that no template has.

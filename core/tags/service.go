@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -30,9 +31,6 @@ func NewService(store kv.Store, owners ...Owner) *Service {
 
 // InvalidID is the reason of errors for ids that no owner knows.
 const InvalidID errs.Reason = "InvalidID"
-
-// attempts is how often a change is tried if other commits conflict with it.
-const attempts = 64
 
 // Create adds tags to resources. It replaces the values of keys that they have already.
 func (s *Service) Create(ctx context.Context, account string, ids []string, list []Tag) error {
@@ -73,27 +71,13 @@ func (s *Service) Remove(ctx context.Context, account string, ids []string, list
 }
 
 func (s *Service) change(ctx context.Context, account string, ids []string, f func(Set) (Set, error)) error {
-	for range attempts {
-		b, err := s.plan(ctx, account, ids, f)
-		if err != nil {
-			return err
-		}
-		_, err = s.store.Commit(ctx, kv.Control, b)
-		if !errors.Is(err, kv.ErrConditionFailed) {
-			return errs.Wrap("tags.change", errs.Internal, err)
-		}
-	}
-	return errs.New(errs.Unavailable, "", "The resources change too often; try again.")
+	return controlstore.UpdateView(ctx, s.store, "tags.change", func(v kv.View, b *kv.Batch) error {
+		return s.plan(v, b, account, ids, f)
+	})
 }
 
-// plan reads the resources from one view and returns the batch that changes their tags.
-func (s *Service) plan(ctx context.Context, account string, ids []string, f func(Set) (Set, error)) (_ *kv.Batch, err error) {
-	v, err := s.store.View(ctx, kv.Control)
-	if err != nil {
-		return nil, errs.Wrap("tags.change", errs.Internal, err)
-	}
-	defer func() { err = errors.Join(err, v.Close()) }()
-	b := new(kv.Batch)
+// plan reads the resources from v and adds the changes of their tags to b.
+func (s *Service) plan(v kv.View, b *kv.Batch, account string, ids []string, f func(Set) (Set, error)) error {
 	done := make(map[string]bool, len(ids))
 	for _, id := range ids {
 		if done[id] {
@@ -102,15 +86,15 @@ func (s *Service) plan(ctx context.Context, account string, ids []string, f func
 		done[id] = true
 		owned, err := s.rowOf(v, account, id)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		have, rev, err := read(v, account, id)
 		if err != nil {
-			return nil, errs.Wrap("tags.change", errs.Internal, err)
+			return err
 		}
 		want, err := f(have)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		b.IfExists(owned)
 		k := row(account, id)
@@ -121,7 +105,7 @@ func (s *Service) plan(ctx context.Context, account string, ids []string, f func
 			b.Delete(k)
 		}
 	}
-	return b, nil
+	return nil
 }
 
 // Check refuses the id of a resource that is not there, as a change of its tags would.
