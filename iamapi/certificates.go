@@ -14,7 +14,7 @@ import (
 )
 
 func (s *server) uploadSSHPublicKey(ctx context.Context, c *call, in *model.UploadSSHPublicKeyRequest) (*model.UploadSSHPublicKeyResponse, error) {
-	k, err := s.iam.AddSSHKey(ctx, c.on, *in.SSHPublicKeyBody)
+	k, err := s.iam.Certificates.AddSSHKey(ctx, c.on, *in.SSHPublicKeyBody)
 	if err != nil {
 		return nil, err
 	}
@@ -46,11 +46,11 @@ func (s *server) updateSSHPublicKey(ctx context.Context, c *call, in *model.Upda
 	if err := checkStatus(*in.Status); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.SetPublicKey(ctx, c.on, true, *in.SSHPublicKeyId, *in.Status == model.StatusTypeActive)
+	return nil, s.iam.Certificates.SetPublicKey(ctx, c.on, true, *in.SSHPublicKeyId, *in.Status == model.StatusTypeActive)
 }
 
 func (s *server) deleteSSHPublicKey(ctx context.Context, c *call, in *model.DeleteSSHPublicKeyRequest) (*done, error) {
-	return nil, s.iam.DeletePublicKey(ctx, c.on, true, *in.SSHPublicKeyId)
+	return nil, s.iam.Certificates.DeletePublicKey(ctx, c.on, true, *in.SSHPublicKeyId)
 }
 
 func (c *call) encodeSSHKey(k iam.PublicKey, encoding string) (*model.SSHPublicKey, error) {
@@ -78,7 +78,7 @@ func publicKeys(u iam.User, isSSH bool) []iam.PublicKey {
 func publicKeyID(k iam.PublicKey) string { return k.ID }
 
 func (s *server) uploadSigningCertificate(ctx context.Context, c *call, in *model.UploadSigningCertificateRequest) (*model.UploadSigningCertificateResponse, error) {
-	k, err := s.iam.AddSigningCertificate(ctx, c.on, *in.CertificateBody)
+	k, err := s.iam.Certificates.AddSigningCertificate(ctx, c.on, *in.CertificateBody)
 	return &model.UploadSigningCertificateResponse{Certificate: new(c.encodeSigningCertificate(k))}, err
 }
 
@@ -93,11 +93,11 @@ func (s *server) updateSigningCertificate(ctx context.Context, c *call, in *mode
 	if err := checkStatus(*in.Status); err != nil {
 		return nil, err
 	}
-	return nil, s.iam.SetPublicKey(ctx, c.on, false, *in.CertificateId, *in.Status == model.StatusTypeActive)
+	return nil, s.iam.Certificates.SetPublicKey(ctx, c.on, false, *in.CertificateId, *in.Status == model.StatusTypeActive)
 }
 
 func (s *server) deleteSigningCertificate(ctx context.Context, c *call, in *model.DeleteSigningCertificateRequest) (*done, error) {
-	return nil, s.iam.DeletePublicKey(ctx, c.on, false, *in.CertificateId)
+	return nil, s.iam.Certificates.DeletePublicKey(ctx, c.on, false, *in.CertificateId)
 }
 
 func (c *call) encodeSigningCertificate(k iam.PublicKey) model.SigningCertificate {
@@ -105,13 +105,13 @@ func (c *call) encodeSigningCertificate(k iam.PublicKey) model.SigningCertificat
 }
 
 func (s *server) uploadServerCertificate(ctx context.Context, c *call, in *model.UploadServerCertificateRequest) (*model.UploadServerCertificateResponse, error) {
-	cert, err := s.iam.CreateServerCertificate(ctx, c.Account(), *in.ServerCertificateName, *in.CertificateBody, val(in.CertificateChain),
+	cert, err := s.iam.Certificates.CreateServerCertificate(ctx, c.Account(), *in.ServerCertificateName, *in.CertificateBody, val(in.CertificateChain),
 		iam.NewSecret(*in.PrivateKey), decodeOptions(in.Path, in.Tags, nil))
 	return &model.UploadServerCertificateResponse{ServerCertificateMetadata: new(encodeServerCertificate(cert)), Tags: encodeTags(cert.Tags)}, err
 }
 
 func (s *server) getServerCertificate(ctx context.Context, c *call, _ *model.GetServerCertificateRequest) (*model.GetServerCertificateResponse, error) {
-	cert, err := s.iam.ServerCertificate(ctx, c.on)
+	cert, err := s.iam.Certificates.ServerCertificate(ctx, c.on)
 	return &model.GetServerCertificateResponse{ServerCertificate: &model.ServerCertificate{
 		ServerCertificateMetadata: new(encodeServerCertificate(cert)), CertificateBody: &cert.Body, CertificateChain: optional(cert.Chain), Tags: encodeTags(cert.Tags),
 	}}, err
@@ -119,7 +119,7 @@ func (s *server) getServerCertificate(ctx context.Context, c *call, _ *model.Get
 
 func (s *server) listServerCertificates(ctx context.Context, c *call, _ *model.ListServerCertificatesRequest) (*model.ListServerCertificatesResponse, error) {
 	out := new(model.ListServerCertificatesResponse)
-	out.ServerCertificateMetadataList, out.IsTruncated, out.Marker = page(c, below(c, s.iam.ListServerCertificates(ctx, c.Account())), byName, encodeServerCertificate)
+	out.ServerCertificateMetadataList, out.IsTruncated, out.Marker = page(c, below(c, s.iam.Certificates.ListServerCertificates(ctx, c.Account())), byName, encodeServerCertificate)
 	return out, nil
 }
 

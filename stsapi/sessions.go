@@ -23,7 +23,7 @@ func (s *server) assumeRole(ctx context.Context, c *call, in *model.AssumeRoleRe
 	}
 	a.SessionOptions = decodeOptions(in.Policy, in.PolicyArns, in.Tags)
 	a.Transitive, a.SourceIdentity = in.TransitiveTagKeys, or(in.SourceIdentity, "")
-	cred, err := s.iam.AssumeRole(ctx, a)
+	cred, err := s.iam.Sessions.AssumeRole(ctx, a)
 	return encodeSession(&cred, a.SessionOptions), err
 }
 
@@ -33,7 +33,7 @@ func (s *server) assumeRoleWithWebIdentity(ctx context.Context, c *call, in *mod
 		return nil, err
 	}
 	a.SessionOptions = decodeOptions(in.Policy, in.PolicyArns, nil)
-	cred, who, err := s.iam.AssumeRoleWithWebIdentity(ctx, a, iam.NewSecret(*in.WebIdentityToken))
+	cred, who, err := s.iam.Sessions.AssumeRoleWithWebIdentity(ctx, a, iam.NewSecret(*in.WebIdentityToken))
 	c.Who = cred.Principal // for the observer
 	out := encodeSession(&cred, a.SessionOptions)
 	return &model.AssumeRoleWithWebIdentityResponse{
@@ -46,13 +46,13 @@ func (s *server) getSessionToken(ctx context.Context, c *call, in *model.GetSess
 	if err := checkNoMFA(in.SerialNumber, in.TokenCode); err != nil {
 		return nil, err
 	}
-	cred, err := s.iam.SessionToken(ctx, c.Who, or(in.DurationSeconds, defaultUserSession))
+	cred, err := s.iam.Sessions.SessionToken(ctx, c.Who, or(in.DurationSeconds, defaultUserSession))
 	return &model.GetSessionTokenResponse{Credentials: encodeCredentials(&cred)}, err
 }
 
 func (s *server) getFederationToken(ctx context.Context, c *call, in *model.GetFederationTokenRequest) (*model.GetFederationTokenResponse, error) {
 	o := decodeOptions(in.Policy, in.PolicyArns, in.Tags)
-	cred, err := s.iam.FederationToken(ctx, c.Who, *in.Name, or(in.DurationSeconds, defaultUserSession), o, c.ConditionKeys(s.region))
+	cred, err := s.iam.Sessions.FederationToken(ctx, c.Who, *in.Name, or(in.DurationSeconds, defaultUserSession), o, c.ConditionKeys(s.region))
 	user := &model.FederatedUser{FederatedUserId: &cred.Principal.UserID, Arn: &cred.Principal.ARN}
 	return &model.GetFederationTokenResponse{Credentials: encodeCredentials(&cred), FederatedUser: user, PackedPolicySize: new(cred.Utilization())}, err
 }

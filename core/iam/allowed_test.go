@@ -43,7 +43,7 @@ func TestAlwaysAllowed(t *testing.T) {
 		}
 		in := iam.AssumeRole{Principal: must(s.Secret(ctx, key.ID)).Principal, Role: role.ARN, Session: "work", Seconds: 900}
 		in.Policy = tc.session
-		c := must(s.AssumeRole(ctx, in))
+		c := must(s.Sessions.AssumeRole(ctx, in))
 		allowed := func(action, owner string) string {
 			var names []string
 			for _, name := range strings.Fields("a/k b/ b/k b/z b/? bb/k") {

@@ -7,10 +7,18 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam/oidc"
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
 const invalidParameterValue errs.Reason = "InvalidParameterValue"
+
+// SessionIssuer issues temporary credentials: it decides who may have a session, and seals the session into a token. It
+// stores nothing. [Service.Credential] verifies the tokens.
+type SessionIssuer struct {
+	iam      *Service
+	verifier *oidc.Verifier
+}
 
 // AssumeRole asks for a session of a role.
 type AssumeRole struct {
@@ -25,7 +33,7 @@ type AssumeRole struct {
 // AssumeRole returns the credentials of a new session. Both the role and the account of the principal must allow it: the
 // role by its trust policy, and the account by a policy of the principal. The latter is not needed in the role's own account
 // if the trust policy names the principal and not only the account.
-func (s *Service) AssumeRole(ctx context.Context, a AssumeRole) (Credential, error) {
+func (si *SessionIssuer) AssumeRole(ctx context.Context, a AssumeRole) (Credential, error) {
 	p := &a.Principal
 	if p.Root || p.Anonymous {
 		return Credential{}, errs.New(errs.Denied, AccessDenied, "Roles may not be assumed by root accounts.")
@@ -35,21 +43,21 @@ func (s *Service) AssumeRole(ctx context.Context, a AssumeRole) (Credential, err
 			return Credential{}, err
 		}
 	}
-	r, err := s.checkTrusted(&a, "sts:AssumeRole", nil)
+	r, err := si.checkTrusted(&a, "sts:AssumeRole", nil)
 	if err != nil {
 		return Credential{}, err
 	}
 	if p.RoleName != "" && a.Seconds > DefaultSession {
 		return Credential{}, invalid("The requested DurationSeconds exceeds the 1 hour session limit for roles assumed by role chaining.")
 	}
-	return s.issueForRole(ctx, r, &a, nil)
+	return si.issueForRole(ctx, r, &a, nil)
 }
 
-func (s *Service) issueForRole(ctx context.Context, r *roleRecord, a *AssumeRole, keys map[string][]string) (Credential, error) {
+func (si *SessionIssuer) issueForRole(ctx context.Context, r *roleRecord, a *AssumeRole, keys map[string][]string) (Credential, error) {
 	if a.Seconds > r.MaxSession {
 		return Credential{}, invalid("The requested DurationSeconds exceeds the MaxSessionDuration set for this role.")
 	}
-	return s.issue(ctx, r.common(), session{Name: a.Session, SessionOptions: a.SessionOptions, Keys: keys}, a.Seconds)
+	return si.issue(ctx, r.common(), session{Name: a.Session, SessionOptions: a.SessionOptions, Keys: keys}, a.Seconds)
 }
 
 // inherit adds what passes along a chain of sessions and cannot be changed: the source identity and transitive tags.
@@ -85,11 +93,11 @@ func (o *SessionOptions) permissions(action string, given map[string][]string) (
 
 // checkTrusted returns the role that a asks for, if the sender may assume it. A service or a provider is passed as outsider.
 // The error does not say whether the role exists.
-func (s *Service) checkTrusted(a *AssumeRole, action string, outsider *policy.Principal) (*roleRecord, error) {
+func (si *SessionIssuer) checkTrusted(a *AssumeRole, action string, outsider *policy.Principal) (*roleRecord, error) {
 	account, _ := SplitARN(a.Role)
-	s.mu.RLock()
-	r, ok := s.mu.dir.byARN[a.Role].(*roleRecord)
-	s.mu.RUnlock()
+	si.iam.mu.RLock()
+	r, ok := si.iam.mu.dir.byARN[a.Role].(*roleRecord)
+	si.iam.mu.RUnlock()
 	if !ok {
 		r = new(roleRecord) // trusts nobody
 	}
@@ -97,7 +105,7 @@ func (s *Service) checkTrusted(a *AssumeRole, action string, outsider *policy.Pr
 	keys["sts:rolesessionname"] = []string{a.Session}
 	AddResourceTags(keys, r.Tags)
 	for _, action := range actions {
-		e := s.evaluate(&Request{
+		e := si.iam.evaluate(&Request{
 			Principal: a.Principal, Action: action, Resource: a.Role, ResourceAccount: account, Context: keys, Policy: r.doc, Named: r.Named, PolicyRequired: true,
 		})
 		if outsider != nil {
@@ -141,11 +149,11 @@ func (s *Service) AssumeServiceRole(ctx context.Context, a ServiceRole) (Credent
 	}
 	keys := map[string][]string{"aws:sourceaccount": {a.Account}}
 	maps.Copy(keys, a.Context)
-	r, err := s.checkTrusted(&AssumeRole{Role: a.Role, Session: a.Session, Context: keys}, "sts:AssumeRole", &policy.Principal{Service: a.Service, ByName: true})
+	r, err := s.Sessions.checkTrusted(&AssumeRole{Role: a.Role, Session: a.Session, Context: keys}, "sts:AssumeRole", &policy.Principal{Service: a.Service, ByName: true})
 	if err != nil {
 		return Credential{}, err
 	}
-	return s.issue(ctx, r.common(), session{Name: a.Session, Keys: a.Keys}, cmp.Or(a.Seconds, DefaultSession))
+	return s.Sessions.issue(ctx, r.common(), session{Name: a.Session, Keys: a.Keys}, cmp.Or(a.Seconds, DefaultSession))
 }
 
 func errCrossAccountRole() error {
@@ -167,22 +175,22 @@ func (s *Service) PassRole(ctx context.Context, who Principal, roleARN, service 
 }
 
 // SessionToken returns temporary credentials with the permissions of a user. They end with the access key that asked for them.
-func (s *Service) SessionToken(ctx context.Context, who Principal, seconds int) (Credential, error) {
-	return s.issueForUser(ctx, &who, "GetSessionToken", session{}, seconds)
+func (si *SessionIssuer) SessionToken(ctx context.Context, who Principal, seconds int) (Credential, error) {
+	return si.issueForUser(ctx, &who, "GetSessionToken", session{}, seconds)
 }
 
 // FederationToken returns credentials of a federated user, who may do what both the user and the session policies allow.
-func (s *Service) FederationToken(ctx context.Context, who Principal, name string, seconds int, o SessionOptions, given map[string][]string) (Credential, error) {
+func (si *SessionIssuer) FederationToken(ctx context.Context, who Principal, name string, seconds int, o SessionOptions, given map[string][]string) (Credential, error) {
 	actions, keys := o.permissions("sts:GetFederationToken", given)
 	for _, action := range actions {
-		if err := s.Authorize(ctx, Request{Principal: who, Action: action, Resource: federatedARN(who.AccountID, name), Context: keys}); err != nil {
+		if err := si.iam.Authorize(ctx, Request{Principal: who, Action: action, Resource: federatedARN(who.AccountID, name), Context: keys}); err != nil {
 			return Credential{}, err
 		}
 	}
-	return s.issueForUser(ctx, &who, "GetFederationToken", session{Name: name, SessionOptions: o}, seconds)
+	return si.issueForUser(ctx, &who, "GetFederationToken", session{Name: name, SessionOptions: o}, seconds)
 }
 
-func (s *Service) issueForUser(ctx context.Context, who *Principal, action string, ses session, seconds int) (Credential, error) {
+func (si *SessionIssuer) issueForUser(ctx context.Context, who *Principal, action string, ses session, seconds int) (Credential, error) {
 	if who.Temporary() || who.entity == nil {
 		return Credential{}, errs.New(errs.Denied, AccessDenied, "Cannot call %s with session credentials", action)
 	}
@@ -190,5 +198,5 @@ func (s *Service) issueForUser(ctx context.Context, who *Principal, action strin
 		seconds = min(seconds, DefaultSession)
 	}
 	ses.ParentKey = who.AccessKeyID
-	return s.issue(ctx, who.entity, ses, seconds)
+	return si.issue(ctx, who.entity, ses, seconds)
 }

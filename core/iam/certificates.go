@@ -17,6 +17,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
+// Certificates stores what IAM keeps for other services and never uses to authenticate a request: the SSH keys and
+// signing certificates of users, and server certificates.
+type Certificates struct{ iam *Service }
+
 // Limits per user.
 const (
 	MaxSSHKeys             = 5
@@ -24,7 +28,7 @@ const (
 )
 
 // AddSSHKey adds an RSA public key to a user. It is in the format of authorized_keys, or PEM.
-func (s *Service) AddSSHKey(ctx context.Context, user Holder, body string) (PublicKey, error) {
+func (cs *Certificates) AddSSHKey(ctx context.Context, user Holder, body string) (PublicKey, error) {
 	var public any
 	if block, _ := pem.Decode([]byte(body)); block != nil {
 		public, _ = x509.ParsePKIXPublicKey(block.Bytes) // nil is refused below
@@ -37,30 +41,30 @@ func (s *Service) AddSSHKey(ctx context.Context, user Holder, body string) (Publ
 		return PublicKey{}, errs.New(errs.Invalid, "InvalidPublicKey", "The public key must be an RSA key of at least 2048 bits.")
 	}
 	key, err := ssh.NewPublicKey(public)
-	id, err2 := s.make.base32ID("APKA", 16)
+	id, err2 := cs.iam.make.base32ID("APKA", 16)
 	if err := cmp.Or(err, err2); err != nil {
 		return PublicKey{}, err
 	}
-	return s.addPublicKey(ctx, user, PublicKey{ID: id, SSH: true, Body: strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))})
+	return cs.addPublicKey(ctx, user, PublicKey{ID: id, SSH: true, Body: strings.TrimSpace(string(ssh.MarshalAuthorizedKey(key)))})
 }
 
 // AddSigningCertificate adds an X.509 certificate in PEM to a user.
-func (s *Service) AddSigningCertificate(ctx context.Context, user Holder, body string) (PublicKey, error) {
+func (cs *Certificates) AddSigningCertificate(ctx context.Context, user Holder, body string) (PublicKey, error) {
 	_, err := parseCertificates(body)
-	id, err2 := s.make.base32ID("", 32)
+	id, err2 := cs.iam.make.base32ID("", 32)
 	if err := cmp.Or(err, err2); err != nil {
 		return PublicKey{}, err
 	}
-	return s.addPublicKey(ctx, user, PublicKey{ID: id, Body: body})
+	return cs.addPublicKey(ctx, user, PublicKey{ID: id, Body: body})
 }
 
-func (s *Service) addPublicKey(ctx context.Context, user Holder, k PublicKey) (PublicKey, error) {
+func (cs *Certificates) addPublicKey(ctx context.Context, user Holder, k PublicKey) (PublicKey, error) {
 	k.Created = unixTime(time.Now().Unix())
 	quota, most, duplicate := "CertificatesPerUser", MaxSigningCertificates, errs.New(errs.Exists, "DuplicateCertificate", "The user has this certificate already.")
 	if k.SSH {
 		quota, most, duplicate = "SSHPublicKeysPerUser", MaxSSHKeys, errs.New(errs.Invalid, "DuplicateSSHPublicKey", "The user has this public key already.")
 	}
-	return k, update(ctx, s, user, func(_ *directory, u *userRecord) error {
+	return k, update(ctx, cs.iam, user, func(_ *directory, u *userRecord) error {
 		n := 0
 		for _, have := range u.PublicKeys {
 			if strings.TrimSpace(have.Body) == strings.TrimSpace(k.Body) {
@@ -90,8 +94,8 @@ func FindPublicKey(all []PublicKey, isSSH bool, id string) (int, error) {
 }
 
 // SetPublicKey activates or deactivates an SSH key or a signing certificate.
-func (s *Service) SetPublicKey(ctx context.Context, user Holder, isSSH bool, id string, on bool) error {
-	return update(ctx, s, user, func(_ *directory, u *userRecord) error {
+func (cs *Certificates) SetPublicKey(ctx context.Context, user Holder, isSSH bool, id string, on bool) error {
+	return update(ctx, cs.iam, user, func(_ *directory, u *userRecord) error {
 		i, err := FindPublicKey(u.PublicKeys, isSSH, id)
 		if err == nil {
 			u.PublicKeys[i].Off = !on
@@ -101,8 +105,8 @@ func (s *Service) SetPublicKey(ctx context.Context, user Holder, isSSH bool, id 
 }
 
 // DeletePublicKey deletes an SSH key or a signing certificate.
-func (s *Service) DeletePublicKey(ctx context.Context, user Holder, isSSH bool, id string) error {
-	return update(ctx, s, user, func(_ *directory, u *userRecord) error {
+func (cs *Certificates) DeletePublicKey(ctx context.Context, user Holder, isSSH bool, id string) error {
+	return update(ctx, cs.iam, user, func(_ *directory, u *userRecord) error {
 		i, err := FindPublicKey(u.PublicKeys, isSSH, id)
 		if err == nil {
 			u.PublicKeys = slices.Delete(u.PublicKeys, i, i+1)
@@ -136,7 +140,7 @@ type ServerCertificate struct {
 }
 
 // CreateServerCertificate stores a certificate with its chain, which may be empty, and its private key.
-func (s *Service) CreateServerCertificate(ctx context.Context, account, name, body, chain string, key Secret, o Options) (ServerCertificate, error) {
+func (cs *Certificates) CreateServerCertificate(ctx context.Context, account, name, body, chain string, key Secret, o Options) (ServerCertificate, error) {
 	c, err := parseCertificates(body)
 	if err == nil && chain != "" {
 		_, err = parseCertificates(chain)
@@ -147,19 +151,19 @@ func (s *Service) CreateServerCertificate(ctx context.Context, account, name, bo
 	if _, err := tls.X509KeyPair([]byte(body), []byte(key.Reveal())); err != nil {
 		return ServerCertificate{}, errs.New(errs.Invalid, "KeyPairMismatch", "The private key did not match the public key provided. Please verify the key material and try again.")
 	}
-	r := &certificateRecord{Body: body, Chain: chain, Expires: c.NotAfter.Unix(), Sealed: s.sealer.Seal(kinds[KindCertificate].row+account, key)}
-	err = s.create(ctx, Holder{KindCertificate, account, name}, o, r)
+	r := &certificateRecord{Body: body, Chain: chain, Expires: c.NotAfter.Unix(), Sealed: cs.iam.sealer.Seal(kinds[KindCertificate].row+account, key)}
+	err = cs.iam.create(ctx, Holder{KindCertificate, account, name}, o, r)
 	return serverCertificate(nil, r), err
 }
 
 // ServerCertificate returns a server certificate.
-func (s *Service) ServerCertificate(_ context.Context, h Holder) (ServerCertificate, error) {
-	return get(s, h, serverCertificate)
+func (cs *Certificates) ServerCertificate(_ context.Context, h Holder) (ServerCertificate, error) {
+	return get(cs.iam, h, serverCertificate)
 }
 
 // ListServerCertificates returns the server certificates of an account, sorted by name.
-func (s *Service) ListServerCertificates(_ context.Context, account string) []ServerCertificate {
-	return list(s, KindCertificate, account, serverCertificate)
+func (cs *Certificates) ListServerCertificates(_ context.Context, account string) []ServerCertificate {
+	return list(cs.iam, KindCertificate, account, serverCertificate)
 }
 
 func serverCertificate(_ *directory, r *certificateRecord) ServerCertificate {

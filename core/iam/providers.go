@@ -32,7 +32,7 @@ func ProviderName(url string) string {
 // CreateProvider registers a provider. It does not connect to it.
 func (s *Service) CreateProvider(ctx context.Context, account string, p oidc.Provider, tags []Tag) (Provider, error) {
 	r := &providerRecord{URL: p.URL, ClientIDs: p.ClientIDs, Thumbprints: p.Thumbprints}
-	err := cmp.Or(s.verifier.CheckURL(p.URL), r.check())
+	err := cmp.Or(s.Sessions.verifier.CheckURL(p.URL), r.check())
 	if err == nil {
 		err = s.create(ctx, Holder{KindProvider, account, ProviderName(p.URL)}, Options{Tags: tags}, r)
 	}
@@ -84,13 +84,13 @@ type WebIdentity struct {
 
 // AssumeRoleWithWebIdentity returns a session for the holder of a token. The role's account must have the provider of the
 // token, and the trust policy must name it. Tags and the source identity come from the token; a.Principal is not used.
-func (s *Service) AssumeRoleWithWebIdentity(ctx context.Context, a AssumeRole, token Secret) (c Credential, who WebIdentity, err error) {
+func (si *SessionIssuer) AssumeRoleWithWebIdentity(ctx context.Context, a AssumeRole, token Secret) (c Credential, who WebIdentity, err error) {
 	account, _ := SplitARN(a.Role)
-	_, root := s.Root()
+	_, root := si.iam.Root()
 	var p Provider
-	id, err := s.verifier.Verify(ctx, token.Reveal(), func(issuer string) (_ oidc.Provider, ok bool) {
+	id, err := si.verifier.Verify(ctx, token.Reveal(), func(issuer string) (_ oidc.Provider, ok bool) {
 		for _, url := range []string{issuer, strings.TrimSuffix(issuer, "/")} {
-			if found, err := s.Provider(ctx, Holder{KindProvider, account, ProviderName(url)}); err == nil && found.AccountID == account && found.URL == url {
+			if found, err := si.iam.Provider(ctx, Holder{KindProvider, account, ProviderName(url)}); err == nil && found.AccountID == account && found.URL == url {
 				p = found
 				p.Local = account == root.Principal.AccountID
 				return p.Provider, true
@@ -114,9 +114,9 @@ func (s *Service) AssumeRoleWithWebIdentity(ctx context.Context, a AssumeRole, t
 	for _, key := range slices.Sorted(maps.Keys(id.Tags)) {
 		a.Tags = append(a.Tags, Tag{key, id.Tags[key]})
 	}
-	r, err := s.checkTrusted(&a, "sts:AssumeRoleWithWebIdentity", &policy.Principal{Provider: p.ARN, ByName: true})
+	r, err := si.checkTrusted(&a, "sts:AssumeRoleWithWebIdentity", &policy.Principal{Provider: p.ARN, ByName: true})
 	if err == nil {
-		c, err = s.issueForRole(ctx, r, &a, kept)
+		c, err = si.issueForRole(ctx, r, &a, kept)
 	}
 	return c, WebIdentity{p.ARN, id.Subject, id.Audience}, err
 }

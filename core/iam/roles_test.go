@@ -40,7 +40,7 @@ func TestSessions(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := s.AssumeRole(ctx, iam.AssumeRole{Principal: sam.Principal, Role: role.ARN, Session: "work", Seconds: 900})
+		got, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{Principal: sam.Principal, Role: role.ARN, Session: "work", Seconds: 900})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -74,7 +74,7 @@ func TestSessions(t *testing.T) {
 		t.Fatal(err)
 	}
 	for seconds, want := range map[int]errs.Reason{3600: "", 3601: iam.ValidationError} {
-		_, err := s.AssumeRole(ctx, iam.AssumeRole{Principal: got.Principal, Role: chained.ARN, Session: "work", Seconds: seconds})
+		_, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{Principal: got.Principal, Role: chained.ARN, Session: "work", Seconds: seconds})
 		if errs.ReasonOf(err) != want {
 			t.Errorf("%d seconds of a role by a role: %v", seconds, err)
 		}
@@ -171,7 +171,7 @@ func TestWhoMayAssume(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, err = s.AssumeRole(ctx, iam.AssumeRole{Principal: principals[tc.who], Role: role.ARN, Session: "s", Seconds: 900})
+		_, err = s.Sessions.AssumeRole(ctx, iam.AssumeRole{Principal: principals[tc.who], Role: role.ARN, Session: "s", Seconds: 900})
 		if string(errs.ReasonOf(err)) != tc.want {
 			t.Errorf("%s, where the role trusts %s: %v, want %q", tc.who, tc.trusted, err, tc.want)
 		}
@@ -206,7 +206,7 @@ func TestTrustOfLaterNamesake(t *testing.T) {
 		return err
 	}
 	assume := func(p iam.Principal, name string) (iam.Principal, error) {
-		c, err := s.AssumeRole(ctx, iam.AssumeRole{Principal: p, Role: arn("role", name), Session: "work", Seconds: 900})
+		c, err := s.Sessions.AssumeRole(ctx, iam.AssumeRole{Principal: p, Role: arn("role", name), Session: "work", Seconds: 900})
 		return c.Principal, err
 	}
 	for _, absent := range []string{arn("user", "sam"), arn("user", "root"), arn("role", "first"), "arn:aws:sts::" + account + ":assumed-role/first/work"} {

@@ -60,6 +60,9 @@ func (c Config) Validate() error {
 // Service manages accounts, users and access keys, and authorizes requests. It is safe for concurrent use. Close it before
 // its store.
 type Service struct {
+	Sessions     *SessionIssuer
+	Certificates *Certificates
+
 	organization string
 
 	store  kv.Store
@@ -72,8 +75,7 @@ type Service struct {
 	hashing    sync.Mutex    // held while a password is hashed, which takes much memory
 	sessions   sessionCache
 	generation atomic.Uint64 // counts the changes of the directory; written under mu
-	verifier   *oidc.Verifier
-	stop       func() // stops the writing of usage and waits for it
+	stop       func()        // stops the writing of usage and waits for it
 
 	evaluations sync.Pool // of zeroed *evaluation
 
@@ -96,7 +98,8 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 		c.Random = rand.Reader
 	}
 	s := &Service{store: c.Store, sealer: c.Sealer, log: c.Logger, make: maker{c.Random}, writer: make(chan struct{}, 1)}
-	s.verifier = &oidc.Verifier{PlainHTTP: c.PlainHTTP, Allowed: c.ProviderAddresses}
+	s.Sessions = &SessionIssuer{s, &oidc.Verifier{PlainHTTP: c.PlainHTTP, Allowed: c.ProviderAddresses}}
+	s.Certificates = &Certificates{s}
 	var err error
 	s.rows, err = controlstore.Follow(ctx, c.Store, c.Logger, controlstore.Memory{Prefix: rowPrefix, What: "accounts", Load: s.load, Apply: s.apply})
 	if err != nil {

@@ -210,7 +210,7 @@ func (s *Service) sessionPrincipal(ses *session) (p Principal, ok bool) {
 var validSessionName = regexp.MustCompile(`^[\w+=,.@-]{2,256}$`)
 
 // checkOptions returns an error if a session in an account cannot have the options.
-func (s *Service) checkOptions(ctx context.Context, account string, o *SessionOptions) error {
+func (si *SessionIssuer) checkOptions(ctx context.Context, account string, o *SessionOptions) error {
 	switch {
 	case len(o.PolicyARNs) > maxSessionPolicies:
 		return invalid("Cannot provide more than %d policy ARNs.", maxSessionPolicies)
@@ -225,7 +225,7 @@ func (s *Service) checkOptions(ctx context.Context, account string, o *SessionOp
 		return errs.New(errs.Invalid, invalidParameterValue, "%s", e.Msg)
 	}
 	for _, arn := range o.PolicyARNs {
-		if _, err := s.Entity(ctx, Holder{KindPolicy, account, arn}); err != nil || !isARN(arn) {
+		if _, err := si.iam.Entity(ctx, Holder{KindPolicy, account, arn}); err != nil || !isARN(arn) {
 			return errs.New(errs.Invalid, MalformedPolicyDocument, "At least one policy ARN in the PolicyArns parameter does not match an existing IAM Managed Policy ARN")
 		}
 	}
@@ -236,10 +236,10 @@ func (s *Service) checkOptions(ctx context.Context, account string, o *SessionOp
 }
 
 // issue returns the credentials of a new session of a user or a role.
-func (s *Service) issue(ctx context.Context, parent *entityRecord, ses session, seconds int) (Credential, error) {
-	key, err := s.make.sessionKeyID(parent.Account)
-	secret, err2 := s.make.secret()
-	if err := cmp.Or(err, err2, s.checkOptions(ctx, parent.Account, &ses.SessionOptions)); err != nil {
+func (si *SessionIssuer) issue(ctx context.Context, parent *entityRecord, ses session, seconds int) (Credential, error) {
+	key, err := si.iam.make.sessionKeyID(parent.Account)
+	secret, err2 := si.iam.make.secret()
+	if err := cmp.Or(err, err2, si.checkOptions(ctx, parent.Account, &ses.SessionOptions)); err != nil {
 		return Credential{}, err
 	}
 	now := time.Now()
@@ -249,11 +249,11 @@ func (s *Service) issue(ctx context.Context, parent *entityRecord, ses session, 
 	if len(text) > 512 {
 		text = packedMark + compress([]byte(text))
 	}
-	c := Credential{SessionToken: NewSecret(base64.StdEncoding.EncodeToString(s.sealer.Seal(sessionPlace, NewSecret(text))))}
+	c := Credential{SessionToken: NewSecret(base64.StdEncoding.EncodeToString(si.iam.sealer.Seal(sessionPlace, NewSecret(text))))}
 	if c.Utilization() > 100 {
 		return Credential{}, errs.New(errs.Invalid, PackedPolicyTooLarge, "Packed policies and tags consume %d%% of allotted space, please use smaller ones.", c.Utilization())
 	}
-	if c, err = s.Credential(ctx, key, c.SessionToken.Reveal(), now); err != nil {
+	if c, err = si.iam.Credential(ctx, key, c.SessionToken.Reveal(), now); err != nil {
 		return c, &errs.E{Kind: errs.Denied, Reason: AccessDenied, Msg: "Access Denied", Err: err} // the parent went just now
 	}
 	return c, nil

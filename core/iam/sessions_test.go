@@ -26,7 +26,7 @@ func TestSessionElsewhere(t *testing.T) {
 	account := root.Principal.AccountID
 	limit := must(s.CreateManagedPolicy(ctx, account, "limit", "", document("Allow", "s3:Get*"), iam.Options{}))
 	other := open(t, c.config(t, st))
-	made := must(s.FederationToken(ctx, root.Principal, "guest", 7200, iam.SessionOptions{PolicyARNs: []string{limit.ARN}}, nil))
+	made := must(s.Sessions.FederationToken(ctx, root.Principal, "guest", 7200, iam.SessionOptions{PolicyARNs: []string{limit.ARN}}, nil))
 	if left := time.Until(made.Expires); left > time.Hour {
 		t.Errorf("a session of the root lasts %v, want at most an hour", left)
 	}
