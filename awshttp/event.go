@@ -9,7 +9,10 @@ import (
 
 // Event describes a request that has been answered.
 type Event struct {
-	Operation string // AWS's name of the operation, such as "PutObject"; "Unknown" if there is no such operation
+	Service string // signing name, such as "s3"; "json" for a service of the JSON protocol that this server lacks
+	// Operation is AWS's name of the operation, such as "PutObject", or "Unknown" if there is no such operation. Services
+	// other than S3 and EC2 put their name first: "IAM:CreateUser", "kms:Encrypt".
+	Operation string
 	RequestID string
 	Method    string
 	Bucket    string // only for S3

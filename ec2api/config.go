@@ -3,7 +3,7 @@ package ec2api
 import (
 	"errors"
 
-	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/keypair"
@@ -14,7 +14,7 @@ import (
 
 // Config holds what a Server needs.
 type Config struct {
-	queryserver.Config
+	awshttp.Config
 	Tags    *tags.Service
 	Network *network.Service
 	Compute *compute.Service

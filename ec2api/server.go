@@ -39,6 +39,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.Server, err = queryserver.New(cfg.Config, queryserver.Service{
 		Name: "EC2", Dialect: query.EC2, Version: defaultVersion, Actions: model.Actions(), Run: s.run,
+		Paths: []string{"/services/compute", "/services/Eucalyptus", "/services/Cloud"}, // of Eucalyptus and its tools
 	})
 	return s, err
 }

@@ -15,6 +15,7 @@ func (r *request) finish() {
 	defer r.releaseBuffer()
 	e := &r.acquireBuffer().event
 	*e = awshttp.Event{
+		Service:   "s3",
 		Operation: r.op.name,
 		RequestID: r.id,
 		Method:    r.method,

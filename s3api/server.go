@@ -135,6 +135,9 @@ func (s *Server) Handler() fiber.Handler {
 	}
 }
 
+// Handle implements awshttp.S3.
+func (s *Server) Handle(fctx *fasthttp.RequestCtx) { s.handle(fctx) }
+
 // Expect handles the headers of a request that waits for "100 Continue", and returns the status. It authenticates the
 // request. If it refuses the request, it has written the response. Otherwise Handler continues with the authenticated
 // request.

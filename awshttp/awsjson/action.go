@@ -20,7 +20,7 @@ import (
 type Action func(ctx context.Context, r *Request, body string) (any, error)
 
 // Do makes an Action of a function. The fields of In are the members of the input. A member that In does not have is refused,
-// because it would have no effect. The tag "check" of a field lists its constraints, with commas between:
+// because it would have no effect. The generated tag "check" of a field lists its constraints, with commas between:
 //
 //	required     the member is present and not empty
 //	min=N max=N  bounds of a number, or of the length of anything else
@@ -29,7 +29,7 @@ type Action func(ctx context.Context, r *Request, body string) (any, error)
 // A zero value counts as absent; a pointer tells the two apart.
 func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action {
 	return func(ctx context.Context, r *Request, body string) (any, error) {
-		invalid := errs.Reason(cmp.Or(r.api.Invalid, "ValidationException"))
+		invalid := errs.Reason(cmp.Or(r.server.api.Invalid, "ValidationException"))
 		in := new(In)
 		if err := json.Unmarshal([]byte(cmp.Or(body, "{}")), in); err != nil {
 			if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
@@ -70,10 +70,7 @@ func check(v reflect.Value, tag string) (at, must string) {
 			if at, must = check(member, f.Tag.Get("check")); must == "" {
 				continue
 			}
-			if name := strings.NewReplacer("ID", "Id", "ARN", "Arn").Replace(f.Name); !f.Anonymous {
-				at = "." + queryerr.Name(name) + at
-			}
-			return at, must
+			return "." + queryerr.Name(f.Name) + at, must
 		}
 	case v.Kind() == reflect.Slice && v.Type().Elem().Kind() == reflect.Struct:
 		for i := range v.Len() {

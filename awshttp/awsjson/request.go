@@ -28,7 +28,6 @@ type Request struct {
 	Start  time.Time
 
 	server   *Server
-	api      *API
 	fctx     *fasthttp.RequestCtx
 	resource string // ARN of what the request was allowed to act on
 }
@@ -87,6 +86,9 @@ func (t *Time) UnmarshalJSON(data []byte) error {
 	return nil
 }
 
+// Seconds returns t without the fraction of a second, as a member of an output.
+func Seconds(t time.Time) *Time { return &Time{t.Truncate(time.Second)} }
+
 // None is the input or the output of an action that has none.
 type None struct{}
 
@@ -105,6 +107,17 @@ func Page[T any](items []T, name func(T) string, token string, limit int) (page 
 		page, next = page[:limit], base64.RawURLEncoding.EncodeToString([]byte(prefix+name(page[limit-1])))
 	}
 	return page, next, true
+}
+
+// Value returns the value of an optional member, or the zero value.
+func Value[T any](member *T) T { return Or(member, *new(T)) }
+
+// Optional returns v as a member of an output, which is left out if v is the zero value.
+func Optional[T comparable](v T) *T {
+	if v == *new(T) {
+		return nil
+	}
+	return &v
 }
 
 // Or returns the value of an optional member, or its default.

@@ -5,31 +5,20 @@ import (
 	"strings"
 
 	"github.com/valyala/fasthttp"
-
-	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// REST describes a service of the REST JSON protocol, where the method and the path name the action.
-type REST struct {
-	// Routes has the names of actions by their method and path, with * for a part that varies: "GET /snapshots/*/blocks".
-	Routes map[string]string
-	// Status has the statuses of the exceptions that do not have 400.
-	Status map[errs.Reason]int
-}
-
-// route returns the name of the action that a request asks for, or an empty string.
-func (s *REST) route(r *Request) string {
-	for pattern, name := range s.Routes {
-		if ok, _ := path.Match(pattern, string(r.fctx.Method())+" "+string(r.fctx.Path())); ok {
+// route returns the name of the REST action that a request asks for, or an empty string.
+func (m *Model) route(fctx *fasthttp.RequestCtx) string {
+	for name, op := range m.Operations {
+		if ok, _ := path.Match(op.Route, string(fctx.Method())+" "+string(fctx.Path())); ok {
 			return name
 		}
 	}
 	return ""
 }
 
-// Reply is an output of a REST action that is more than a JSON object with the status 200.
+// Reply is an output of a REST action that has headers, or a body that is not JSON.
 type Reply struct {
-	Status int
 	Header map[string]string
 	JSON   any
 	Data   []byte // if it is not nil, the body instead of JSON

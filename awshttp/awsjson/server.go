@@ -1,9 +1,10 @@
-// Package awsjson serves AWS's JSON protocol (versions 1.0 and 1.1): a signed POST whose header X-Amz-Target names the action,
-// with one JSON object in each direction.
+// Package awsjson serves AWS's JSON protocol (versions 1.0 and 1.1), where the header X-Amz-Target of a signed POST names
+// the action, and the REST JSON protocol, where the method and the path name the action.
 //
-// An action is one function from a struct to a struct, and one row in the table of its [API]. The function is called only if
-// the signature is valid and the input meets the constraints of its tags (see [Do]). It must ask for permission itself.
-// The reason of an *errs.E that it returns is the name of the exception.
+// The command awshttp/gen generates the [Model] of a service and the types of its inputs and outputs. An action is one
+// function from its input to its output. The function is called only if the signature is valid and the input meets the
+// constraints of the model (see [Do]). The function must ask for permission itself. The reason of an *errs.E that the
+// function returns is the name of the exception.
 //
 // The package must not know a service.
 package awsjson
@@ -14,8 +15,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
+	"maps"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,65 +28,77 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/errs"
-	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/sigv4"
 )
 
+// Model is what AWS's API model says about a service.
+type Model struct {
+	SigningName string // also the prefix of the service's actions in policies: "kms"
+	Target      string // what X-Amz-Target has before the action: "TrentService"; empty in the REST protocol
+	Operations  map[string]Operation
+	Status      map[errs.Reason]int // REST protocol: the statuses of the exceptions that do not have 400
+}
+
+// Operation is an implemented action of a [Model]. Its fields are zero unless the protocol is REST.
+type Operation struct {
+	Route  string // method and path, with * for each part that varies: "GET /snapshots/*/blocks"
+	Status int    // of a successful response; 0 means 200
+}
+
 // API is a service.
 type API struct {
-	Name    string // prefix of its actions in policies: "kms"
-	Target  string // what X-Amz-Target has before the action: "TrentService"
-	Invalid string // exception for input that violates a constraint; "" means ValidationException
-	Actions map[string]Action
-	REST    *REST // if it is not nil, the service has no Target
+	Model
+	Invalid string            // exception for input that violates a constraint; "" means ValidationException
+	Actions map[string]Action // one for each of the model's Operations
 }
 
-// Config holds what a Server needs.
-type Config struct {
-	APIs         []API
-	IAM          *iam.Service
-	Region       string
-	StrictRegion bool
-	Observer     awshttp.Observer
-	Logger       *slog.Logger
-}
-
-// Server handles requests. It has no listener: another server passes the requests to it.
+// Server handles the requests of a service. It implements awshttp.Service.
 type Server struct {
-	cfg  Config
+	cfg  awshttp.Config
+	api  API
 	auth *queryauth.Authenticator
 }
 
-// New returns a Server.
-func New(c Config) (*Server, error) {
-	if c.IAM == nil || c.Observer == nil || c.Logger == nil {
-		return nil, errors.New("awsjson: config: IAM, observer and logger are needed")
+// New returns the server of a service. It returns an error if the actions are not those of the model.
+func New(c awshttp.Config, api API) (*Server, error) {
+	have, want := slices.Sorted(maps.Keys(api.Actions)), slices.Sorted(maps.Keys(api.Operations))
+	if !slices.Equal(have, want) {
+		return nil, fmt.Errorf("awsjson: %s has the actions %v, but its model has %v", api.SigningName, have, want)
 	}
 	// SigV2 signs neither the body nor the header that names the action.
 	auth, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: true})
 	if err != nil {
 		return nil, fmt.Errorf("awsjson: %w", err)
 	}
-	return &Server{c, auth}, nil
+	return &Server{c.WithDefaults(), api, auth}, nil
 }
 
-// Handle handles a request. body has been read already; tooLarge says that it is incomplete because it was too large.
+// NewFallback returns a server without actions for the services that Aureole lacks, so that their clients get an error in
+// their own protocol.
+func NewFallback(c awshttp.Config) (*Server, error) {
+	return New(c, API{Model: Model{Target: awshttp.Any}})
+}
+
+// Route implements awshttp.Service.
+func (s *Server) Route() awshttp.Route {
+	return awshttp.Route{SigningName: s.api.SigningName, Target: s.api.Target}
+}
+
+// Handle implements awshttp.Service.
 func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	r := &Request{ID: uuid.NewString(), Start: time.Now(), server: s, fctx: fctx}
-	e := awshttp.Event{Operation: "Unknown", Input: string(body), Status: fasthttp.StatusOK}
+	e := awshttp.Event{Service: cmp.Or(s.api.SigningName, "json"), Operation: "Unknown", Input: string(body)}
 	out, err := s.run(r, &e, tooLarge)
 	reply, ok := out.(*Reply)
 	if ok && err == nil {
-		out, e.Status = reply.JSON, reply.Status
+		out = reply.JSON
 	}
 	if err == nil {
 		e.Output, err = json.Marshal(out)
 	}
 	if err != nil {
 		x := exceptionOf(err)
-		if r.api != nil && r.api.REST != nil {
-			x.status = cmp.Or(r.api.REST.Status[errs.Reason(x.code)], x.status)
-		}
+		x.status = cmp.Or(s.api.Status[errs.Reason(x.code)], x.status)
 		e.Status, e.Code, e.Message, e.Err = x.status, x.code, x.message, x.cause
 		e.Output = x.write(fctx)
 	}
@@ -102,9 +116,15 @@ func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	s.cfg.Observer.Observe(&e)
 }
 
-// Busy answers a request that the server has no memory to read now.
-func Busy(fctx *fasthttp.RequestCtx) {
+// Throttle implements awshttp.Service.
+func (s *Server) Throttle(fctx *fasthttp.RequestCtx) {
 	x := exception{status: 400, code: "ThrottlingException", message: "Rate exceeded"}
+	respond(fctx, uuid.NewString(), x.status, x.write(fctx))
+}
+
+// Unavailable implements awshttp.Service.
+func (s *Server) Unavailable(fctx *fasthttp.RequestCtx, message string) {
+	x := exception{status: 503, code: "ServiceUnavailable", message: message}
 	respond(fctx, uuid.NewString(), x.status, x.write(fctx))
 }
 
@@ -124,9 +144,11 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		}
 	}()
 	target := string(r.fctx.Request.Header.Peek("X-Amz-Target"))
-	action := s.find(r, target)
+	name := s.actionName(r.fctx, target)
+	action := s.api.Actions[name]
 	if action != nil {
-		e.Operation = r.Action
+		r.Action = s.api.SigningName + ":" + name
+		e.Operation, e.Status = r.Action, cmp.Or(s.api.Operations[name].Status, fasthttp.StatusOK)
 	}
 	if tooLarge {
 		return nil, &exception{status: 413, code: "RequestEntityTooLargeException", message: "The request is larger than this server takes."}
@@ -139,24 +161,18 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.", queryerr.Clip(target))
 	}
 	r.Who.Facts = r
-	service, _, _ := strings.Cut(r.Action, ":")
-	r.Who.MarkUsed(service, r.Start)
+	r.Who.MarkUsed(s.api.SigningName, r.Start)
 	return action(ctx, r, e.Input)
 }
 
-// find returns the action that a target or a route names, or nil. Some clients put a namespace before the name of the service.
-func (s *Server) find(r *Request, target string) Action {
-	dot := strings.LastIndexByte(target, '.')
-	for i := range s.cfg.APIs {
-		api, name := &s.cfg.APIs[i], target[dot+1:]
-		named := strings.HasSuffix("."+target[:dot+1], "."+api.Target+".")
-		if api.REST != nil {
-			name, named = api.REST.route(r), true
-		}
-		if named && api.Actions[name] != nil {
-			r.api, r.Action = api, api.Name+":"+name
-			return api.Actions[name]
-		}
+// actionName returns the name of the action that a request asks for, or an empty string.
+func (s *Server) actionName(fctx *fasthttp.RequestCtx, target string) string {
+	if s.api.Target == "" {
+		return s.api.route(fctx)
 	}
-	return nil
+	dot := strings.LastIndexByte(target, '.')
+	if !strings.HasSuffix("."+target[:dot+1], "."+s.api.Target+".") { // some clients put a namespace before the service
+		return ""
+	}
+	return target[dot+1:]
 }

@@ -1,25 +1,31 @@
-// Command gen generates the package model of a Query service from AWS's API model: the types of requests and results, and
-// the code that decodes and encodes them. Its output is committed, so builds need neither the generator nor the network.
+// Command gen generates the package model of a service from AWS's API model: the types of requests and results, and the
+// code or the tags by which they are decoded, checked and encoded. Its output is committed, so builds need neither the generator nor the network.
 //
-//	go run ./awshttp/gen -service iam [-update] iamapi/model
+//	go run ./awshttp/gen -service iam [-update] awsapi/iam/model
 //
 // The folder has actions.txt, unsupported.txt and SERVICE.json, which is the model of botocore (Apache-2.0) without the
 // documentation. -update downloads the newest model and prints what has changed; see docs/ec2-add-an-action.md.
+// A JSON service may also have constraints.txt, which replaces the model's constraints of members.
 package main
 
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"flag"
 	"fmt"
 	"go/format"
+	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 )
 
-const unsupportedFile = "unsupported.txt"
+const (
+	unsupportedFile = "unsupported.txt"
+	constraintsFile = "constraints.txt"
+)
 
 func main() {
 	newest := flag.Bool("update", false, "take the model of the newest botocore first, and print what is new")
@@ -54,11 +60,9 @@ func run(service, here string, newest bool) error {
 	if err != nil {
 		return err
 	}
-	files := map[string]string{
-		"requests": g.requests(), "results": g.results(), "decode": g.decoders(), "encode": g.encoders(), "enums": g.enums(), "actions": g.actions(),
-	}
-	if g.isEC2() {
-		files["common"], files["queries"] = g.common(), g.queries()
+	files, err := g.files(here)
+	if err != nil {
+		return err
 	}
 	for name, body := range files {
 		if err := write(filepath.Join(here, "zz_generated_"+name+".go"), body); err != nil {
@@ -68,10 +72,32 @@ func run(service, here string, newest bool) error {
 	return nil
 }
 
-// readLines returns the lines of a file without comments.
+// files returns the generated code by the variable part of the file's name.
+func (g *generator) files(here string) (map[string]string, error) {
+	if g.isJSON() {
+		overrides, err := readLines(filepath.Join(here, constraintsFile))
+		if err != nil {
+			return nil, err
+		}
+		types, err := g.jsonTypes(overrides)
+		return map[string]string{"types": types, "service": g.jsonService()}, err
+	}
+	files := map[string]string{
+		"requests": g.requests(), "results": g.results(), "decode": g.decoders(), "encode": g.encoders(),
+		"enums": g.enums(), "actions": g.actions(),
+	}
+	if g.isEC2() {
+		files["common"], files["queries"] = g.common(), g.queries()
+	}
+	return files, nil
+}
+
+// readLines returns the lines of a file without comments. A file that does not exist has no lines.
 func readLines(name string) (lines []string, err error) {
 	f, err := os.Open(name)
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	} else if err != nil {
 		return nil, err
 	}
 	defer f.Close()

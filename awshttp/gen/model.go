@@ -10,13 +10,22 @@ import (
 	"strings"
 )
 
-// apiModel is the API model, with the parts that Query services use.
+// apiModel is the API model, with the parts that the generator uses.
 type apiModel struct {
-	Source     string                    // release of botocore that contains the model
-	Metadata   struct{ Protocol string } // "ec2" or "query"
+	Source     string // release of botocore that contains the model
+	Metadata   metadata
 	Operations map[string]*operation
 	Shapes     map[string]*shape
 }
+
+type metadata struct {
+	Protocol       string `json:"protocol"` // "ec2", "query", "json" or "rest-json"
+	EndpointPrefix string `json:"endpointPrefix,omitempty"`
+	SigningName    string `json:"signingName,omitempty"` // if it differs from EndpointPrefix
+	TargetPrefix   string `json:"targetPrefix,omitempty"`
+}
+
+func (m *apiModel) isJSON() bool { return strings.HasSuffix(m.Metadata.Protocol, "json") }
 
 func (m *apiModel) isEC2() bool { return m.Metadata.Protocol == "ec2" }
 
@@ -24,10 +33,19 @@ type operation struct {
 	Input   *ref     `json:"input,omitempty"`
 	Output  *ref     `json:"output,omitempty"`
 	Filters []string `json:"filters,omitempty"` // from the documentation
+	HTTP    route    `json:"http,omitzero"`
+}
+
+// route is how an action of the REST protocol is called.
+type route struct {
+	Method       string `json:"method"`
+	RequestURI   string `json:"requestUri"`
+	ResponseCode int    `json:"responseCode,omitempty"`
 }
 
 type ref struct {
 	Shape        string `json:"shape"`
+	Location     string `json:"location,omitempty"` // REST protocol: "uri", "querystring" or "header"; empty for the body
 	LocationName string `json:"locationName,omitempty"`
 	QueryName    string `json:"queryName,omitempty"`
 }
@@ -43,6 +61,10 @@ type shape struct {
 	Value     *ref     `json:"value,omitempty"` // of a map
 	Pattern   string   `json:"pattern,omitempty"`
 	Sensitive bool     `json:"sensitive,omitempty"`
+	Payload   string   `json:"payload,omitempty"` // the member that is the whole body
+	Error     struct {
+		Status int `json:"httpStatusCode"`
+	} `json:"error,omitzero"`
 }
 
 // members are the members of a structure in the order of the model.
@@ -112,7 +134,11 @@ func readModel(file string) (*apiModel, error) {
 // write writes the model with one line for each action and shape, so that diffs show what AWS has changed.
 func (m *apiModel) write(file string) error {
 	var b bytes.Buffer
-	fmt.Fprintf(&b, "{\"source\":%q,\"metadata\":{\"protocol\":%q},\n\"operations\":{\n", m.Source, m.Metadata.Protocol)
+	meta, err := json.Marshal(m.Metadata)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(&b, "{\"source\":%q,\"metadata\":%s,\n\"operations\":{\n", m.Source, meta)
 	if err := writeLines(&b, m.Operations); err != nil {
 		return err
 	}

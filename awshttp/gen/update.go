@@ -61,7 +61,7 @@ func update(service, here string, built []string) error {
 	if len(lines) == 0 {
 		return nil
 	}
-	f, err := os.OpenFile(filepath.Join(here, unsupportedFile), os.O_APPEND|os.O_WRONLY, 0)
+	f, err := os.OpenFile(filepath.Join(here, unsupportedFile), os.O_APPEND|os.O_WRONLY|os.O_CREATE, 0o644)
 	if err != nil {
 		return err
 	}
@@ -143,6 +143,9 @@ func download(service string) (*apiModel, error) {
 	version, _, _ := strings.Cut(strings.TrimPrefix(filepath.Base(wheels[0]), "botocore-"), "-")
 	m.Source = "botocore " + version
 	for name, op := range m.Operations {
+		if m.Metadata.Protocol != "rest-json" { // always POST /
+			op.HTTP = route{}
+		}
 		if op.Input == nil { // every handler takes a request
 			op.Input, m.Shapes[name+"Request"] = &ref{Shape: name + "Request"}, &shape{Type: "structure"}
 		}

@@ -34,12 +34,12 @@ func (r *exchange) respond(out Result, err error) {
 	r.pack()
 	awshttp.DelayResponse(r.fctx, r.Time)
 	e := awshttp.Event{
-		Operation: r.Action, RequestID: r.RequestID, Method: string(r.fctx.Method()), Remote: r.fctx.RemoteAddr(), UserAgent: r.UserAgent,
+		Service: r.route.SigningName, Operation: r.Action, RequestID: r.RequestID, Method: string(r.fctx.Method()), Remote: r.fctx.RemoteAddr(), UserAgent: r.UserAgent,
 		AccessKey: r.Who.AccessKeyID, Account: r.Who.AccountID, Scheme: r.scheme, Status: failure.Status, Code: failure.Code, Err: failure.Cause,
 		BytesIn: int64(r.bytesIn), BytesOut: int64(len(res.Body())), Start: r.Time, Duration: time.Since(r.Time),
 		Principal: &r.Who, Message: failure.Message, Input: r.input, Output: output,
 	}
-	if !r.isEC2() { // these services share their metrics
+	if !r.isEC2() {
 		e.Operation = r.service.Name + ":" + r.Action
 	}
 	r.cfg.Observer.Observe(&e)

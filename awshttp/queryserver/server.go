@@ -4,10 +4,8 @@
 package queryserver
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"net"
 	"runtime/debug"
 	"slices"
@@ -30,22 +28,13 @@ import (
 // maxDuration is the maximum duration of a request.
 const maxDuration = 2 * time.Minute
 
-// Config holds what the servers of all services need.
-type Config struct {
-	IAM          *iam.Service
-	Region       string           // of this server
-	StrictRegion bool             // refuse signatures for other regions
-	DisableV2    bool             // refuse Version 2 signatures
-	Observer     awshttp.Observer // nil means none
-	Logger       *slog.Logger     // nil discards the log
-}
-
 // Service describes a service.
 type Service struct {
 	Name     string // "IAM"
 	Dialect  query.Dialect
 	Version  string
 	Actions  []string // all of the API model, sorted
+	Paths    []string // see awshttp.Route
 	Unsigned string   // an action that needs no signature
 	Run      func(context.Context, *Request, *query.Form) (Result, error)
 }
@@ -81,21 +70,51 @@ func (r *Request) ConditionKeys(region string) map[string][]string {
 	return keys
 }
 
-// Server handles the requests of a service. It has no listener: another server passes the requests to it.
+// Server handles the requests of a service. It implements awshttp.Service.
 type Server struct {
-	cfg     Config
+	cfg     awshttp.Config
+	route   awshttp.Route
 	service Service
 	auth    *queryauth.Authenticator
 }
 
 // New returns a Server.
-func New(c Config, s Service) (*Server, error) {
-	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
-	if c.Observer == nil {
-		c.Observer = awshttp.NoObserver{}
+func New(c awshttp.Config, s Service) (*Server, error) {
+	route := awshttp.Route{SigningName: strings.ToLower(s.Name), Paths: s.Paths, Version: s.Version}
+	if s.Dialect == query.EC2 { // EC2 has had many versions
+		route.Version = awshttp.Any
 	}
 	auth, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region, StrictRegion: c.StrictRegion, DisableV2: c.DisableV2})
-	return &Server{c, s, auth}, err
+	return &Server{c.WithDefaults(), route, s, auth}, err
+}
+
+// Route implements awshttp.Service.
+func (s *Server) Route() awshttp.Route { return s.route }
+
+// Throttle implements awshttp.Service.
+func (s *Server) Throttle(fctx *fasthttp.RequestCtx) {
+	s.refuse(fctx, queryerr.New(queryerr.RequestLimitExceeded, "Too many requests are being read. Try again later."))
+}
+
+// Unavailable implements awshttp.Service.
+func (s *Server) Unavailable(fctx *fasthttp.RequestCtx, message string) {
+	code := "ServiceUnavailable"
+	if s.isEC2() {
+		code = queryerr.Unavailable
+	}
+	s.refuse(fctx, failure(fasthttp.StatusServiceUnavailable, code, message, nil))
+}
+
+// refuse writes an error for a request that has not been read.
+func (s *Server) refuse(fctx *fasthttp.RequestCtx, e *queryerr.Error) {
+	r := exchange{Server: s, Request: Request{RequestID: uuid.NewString()}}
+	fctx.SetStatusCode(e.Status)
+	fctx.SetContentType("text/xml;charset=UTF-8")
+	if s.isEC2() {
+		fctx.SetBody(e.AppendXML(nil, r.RequestID))
+	} else {
+		fctx.SetBody(r.errorDocument(e))
+	}
 }
 
 // exchange is a request that is being handled.
@@ -108,7 +127,7 @@ type exchange struct {
 	bytesIn int
 }
 
-// Handle handles a request. body has been read already; tooLarge says that it is incomplete because it was too large.
+// Handle implements awshttp.Service.
 func (s *Server) Handle(fctx *fasthttp.RequestCtx, body []byte, tooLarge bool) {
 	s.handle(fctx, body, tooLarge, nil)
 }
@@ -164,7 +183,7 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 	}
 	if r.Action != r.service.Unsigned && !r.Operator {
 		r.Who, r.scheme, err = r.auth.Who(ctx, r.fctx, body, r.Time)
-		r.Who.MarkUsed(strings.ToLower(r.service.Name), r.Time)
+		r.Who.MarkUsed(r.route.SigningName, r.Time)
 	}
 	switch {
 	case err != nil && r.isEC2():

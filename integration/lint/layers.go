@@ -9,14 +9,11 @@ import (
 // with the longest prefix of its path. "x/..." stands for x and all packages below it. A package without an entry is an
 // error, so each new package needs a decision about its imports.
 var layers = map[string][]string{
-	"cmd": {"cmd/...", "awshttp/...", "s3api/...", "ec2api/...", "iamapi/...", "stsapi/...", "jsonapi/...", "core/...", "storage/...", "hypervisor/...", "netfw/..."},
+	"cmd": {"cmd/...", "awshttp/...", "s3api/...", "ec2api/...", "awsapi/...", "core/...", "storage/...", "hypervisor/...", "netfw/..."},
 
 	"s3api":  {"s3api/...", "awshttp/...", "core/..."},
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
-	"iamapi": {"iamapi/...", "awshttp/...", "core/..."},
-	"stsapi": {"stsapi/...", "awshttp/...", "core/..."},
-	// The services of the JSON protocol.
-	"jsonapi": {"awshttp/...", "core/..."},
+	"awsapi": {"awsapi/...", "awshttp/...", "core/..."},
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
 	"awshttp": {"awshttp/...", "core/errs", "core/iam", "core/sigv4", "storage/socket"},
 
@@ -118,8 +115,8 @@ var layers = map[string][]string{
 var libraries = map[string][]string{
 	"github.com/hashicorp/raft":          {"storage/kv/replicated"},
 	"github.com/cockroachdb/pebble/v2":   {"storage/..."},
-	"github.com/gofiber/":                {"awshttp/...", "s3api/...", "ec2api/...", "iamapi/...", "cmd/internal/dispatch", "cmd/internal/server"},
-	"github.com/valyala/fasthttp":        {"awshttp/...", "s3api/...", "ec2api/...", "iamapi/...", "cmd/internal/dispatch", "cmd/internal/server", "integration/bench"},
+	"github.com/gofiber/":                {"awshttp/...", "s3api/...", "ec2api/...", "cmd/internal/server"},
+	"github.com/valyala/fasthttp":        {"awshttp/...", "s3api/...", "ec2api/...", "cmd/internal/server", "integration/bench"},
 	"github.com/spf13/":                  {"cmd/..."},
 	"github.com/knadh/":                  {"cmd/..."},
 	"github.com/prometheus/":             {"cmd/...", "integration/..."},
@@ -131,7 +128,7 @@ var libraries = map[string][]string{
 	"github.com/insomniacslk/dhcp":       {"netfw/dhcp"},
 	"golang.zx2c4.com/wireguard":         {"netfw/tunnel"},
 	"github.com/miekg/dns":               {"netfw/dns"},
-	"encoding/xml":                       {"s3api/...", "cmd/internal/adminapi", "jsonapi/trailapi", "hypervisor/libvirt", "integration/..."},
+	"encoding/xml":                       {"s3api/...", "cmd/internal/adminapi", "awsapi/cloudtrail", "hypervisor/libvirt", "integration/..."},
 	"log":                                {},
 	"net/http":                           {"core/delivery", "core/iam/oidc", "cmd/...", "s3api/...", "netfw/imds", "integration/..."},
 	"github.com/digitalocean/go-libvirt": {"hypervisor/libvirt"},
@@ -204,7 +201,7 @@ func matches(path string, patterns []string) bool {
 // rank returns the number of a package's layer, counted from the bottom. Tests may import packages of the same layer and of
 // lower ones. integration has the lowest number, because the tests of all packages may use it.
 func rank(path string) int {
-	for i, prefix := range []string{"integration", "storage", "netfw", "hypervisor", "core", "awshttp", "ec2api", "iamapi", "stsapi", "jsonapi", "s3api", "cmd"} {
+	for i, prefix := range []string{"integration", "storage", "netfw", "hypervisor", "core", "awshttp", "ec2api", "awsapi", "s3api", "cmd"} {
 		if path == prefix || strings.HasPrefix(path, prefix+"/") {
 			return i
 		}

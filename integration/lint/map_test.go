@@ -44,7 +44,7 @@ func TestDocumentsNameFilesThatExist(t *testing.T) {
 	if len(docs) < 12 {
 		t.Fatalf("only %d documents were found", len(docs))
 	}
-	inCode := regexp.MustCompile("`((?:cmd|s3api|ec2api|iamapi|core|storage|hypervisor|netfw|integration|docs)/[A-Za-z0-9_./-]+)`")
+	inCode := regexp.MustCompile("`((?:cmd|s3api|ec2api|awsapi|core|storage|hypervisor|netfw|integration|docs)/[A-Za-z0-9_./-]+)`")
 	link := regexp.MustCompile(`\]\(([A-Za-z0-9_./-]+)\)`)
 	for _, doc := range docs {
 		text := read(t, doc)

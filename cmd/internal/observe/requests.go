@@ -10,8 +10,6 @@ import (
 
 // Requests counts the requests of a front end. It implements prometheus.Collector and awshttp.Observer.
 type Requests struct {
-	Service string
-
 	total    *prometheus.CounterVec   // by operation and status class
 	seconds  *prometheus.HistogramVec // by operation
 	received *prometheus.CounterVec
@@ -37,7 +35,6 @@ func NewRequests(service string) *Requests {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "aureole", Subsystem: service, Name: name, Help: help}, labels)
 	}
 	return &Requests{
-		Service:  service,
 		total:    counter("requests_total", "Answered requests by operation and class of status.", "operation", "status"),
 		received: counter("received_bytes_total", "Bytes of request bodies, as decoded.", "operation"),
 		sent:     counter("sent_bytes_total", "Bytes of response bodies.", "operation"),
@@ -73,8 +70,10 @@ func (r *Requests) operation(name string) *operation {
 }
 
 // Observe implements awshttp.Observer.
-func (r *Requests) Observe(e *awshttp.Event) {
-	o := r.operation(e.Operation)
+func (r *Requests) Observe(e *awshttp.Event) { r.count(e, e.Operation) }
+
+func (r *Requests) count(e *awshttp.Event, operation string) {
+	o := r.operation(operation)
 	class := e.Status / 100
 	if class < 0 || class >= len(o.class) {
 		class = 0
@@ -88,7 +87,7 @@ func (r *Requests) Observe(e *awshttp.Event) {
 		o.sent.Add(float64(e.BytesOut))
 	}
 	if e.Code != "" {
-		r.errors.WithLabelValues(e.Operation, e.Code).Inc()
+		r.errors.WithLabelValues(operation, e.Code).Inc()
 	}
 }
 

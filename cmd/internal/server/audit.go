@@ -12,10 +12,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
+	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/jsonapi/trailapi"
 )
 
 // auditTrail is the audit of this server.
@@ -88,14 +89,14 @@ func (s *Server) putAudit(ctx context.Context, key string, body []byte) error {
 }
 
 // observers returns what is told of the requests of a front end: its metrics, the access log and the audit.
-func (s *Server) observers(requests *observe.Requests, log *slog.Logger) observe.Tee {
+func (s *Server) observers(requests awshttp.Observer, log *slog.Logger) observe.Tee {
 	all := observe.Tee{requests, observe.NewAccessLog(log, s.cfg.AccessLog), &s.denials}
 	if s.cfg.Audit == "off" {
 		return all
 	}
 	_, root := s.iam.Root()
-	r := &trailapi.Recorder{
-		Service: requests.Service, Region: s.cfg.Region, Account: root.Principal.AccountID, Management: s.audit.management,
+	r := &cloudtrail.Recorder{
+		Region: s.cfg.Region, Account: root.Principal.AccountID, Management: s.audit.management,
 		Failed: func(err error) { s.audit.lost.Store(&err) },
 	}
 	if s.cfg.Audit == "all" {

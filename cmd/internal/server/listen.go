@@ -2,24 +2,13 @@ package server
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
-	"time"
 
-	"github.com/gofiber/fiber/v2"
-	"github.com/google/uuid"
-	"github.com/valyala/fasthttp"
-
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
-	"github.com/aureole-cloud/aureole/awshttp/queryauth"
-	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
-	"github.com/aureole-cloud/aureole/cmd/internal/dispatch"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/tlscert"
-	"github.com/aureole-cloud/aureole/core/sigv4"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -94,76 +83,18 @@ func (s *Server) openFront(context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(s.openEC2(), s.openIdentity(), s.openJSON()); err != nil {
+	router, err := s.openServices()
+	if err != nil {
 		return err
 	}
-	if s.queryKeys, err = queryauth.New(s.iam, sigv4.Config{Region: s.cfg.Region}); err != nil {
-		return err
-	}
-	serveS3 := s.s3.Handler()
 	s.front, err = httpd.New(httpd.Config{
-		Handler: s.current(func(c *fiber.Ctx) error {
-			if p := dispatch.Of(c.Context()); p != dispatch.S3 && !s.s3.Website(string(c.Context().Host())) {
-				s.query(c.Context(), p)
-				return nil
-			}
-			return serveS3(c)
-		}),
-		Expect: func(ctx *fasthttp.RequestCtx) int {
-			if dispatch.Of(ctx) != dispatch.S3 || s.store.CatchUp(context.Background()) != nil {
-				return fasthttp.StatusContinue
-			}
-			return s.s3.Expect(ctx)
-		},
+		Handler: router.Handle, Expect: router.Expect,
 		Broken: s.s3.Broken, Busy: s.s3.Busy(), ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
 	})
 	if err == nil && s.websiteListener != nil {
 		s.website, err = httpd.New(httpd.Config{
-			Handler: s.current(s.s3.WebsiteHandler()), Broken: s.s3.Broken, Busy: s.s3.Busy(), ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
+			Handler: router.WhenCaughtUp(s.s3.WebsiteHandler()), Broken: s.s3.Broken, Busy: s.s3.Busy(), ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
 		})
 	}
 	return err
-}
-
-// query handles a request in the Query or JSON protocol.
-func (s *Server) query(ctx *fasthttp.RequestCtx, p dispatch.Protocol) {
-	var body []byte
-	var tooLarge bool
-	// If the access key does not exist, refuse the request without reading its body.
-	err := s.queryKeys.CheckKey(context.Background(), ctx, time.Now())
-	if err == nil {
-		body, tooLarge, err = dispatch.Body(ctx)
-	} else {
-		httpd.WillClose(ctx)
-		err = nil
-	}
-	if errors.Is(err, dispatch.ErrBusy) {
-		httpd.WillClose(ctx)
-		if p == dispatch.JSON {
-			awsjson.Busy(ctx)
-			return
-		}
-		e := queryerr.New(queryerr.RequestLimitExceeded, "Too many requests are being read. Try again later.")
-		ctx.SetStatusCode(e.Status)
-		ctx.SetContentType("text/xml;charset=UTF-8")
-		ctx.SetBody(e.AppendXML(nil, uuid.NewString()))
-		return
-	}
-	if err != nil || tooLarge {
-		httpd.WillClose(ctx) // part of the body was not read
-	}
-	if p == dispatch.Form {
-		p = dispatch.OfForm(body)
-	}
-	tooLarge = tooLarge || err != nil
-	switch p {
-	case dispatch.JSON:
-		s.json.Handle(ctx, body, tooLarge)
-	case dispatch.STS:
-		s.sts.Handle(ctx, body, tooLarge)
-	case dispatch.IAM:
-		s.identity.Handle(ctx, body, tooLarge)
-	default:
-		s.ec2.Handle(ctx, body, tooLarge)
-	}
 }

@@ -29,9 +29,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
-	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
@@ -45,7 +43,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object"
-	"github.com/aureole-cloud/aureole/ec2api"
 	"github.com/aureole-cloud/aureole/s3api"
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -85,16 +82,12 @@ type Server struct {
 	machines  machines
 	images    *systemObjects
 	s3        *s3api.Server
-	ec2       *ec2api.Server
 	identity  *queryserver.Server
-	sts       *queryserver.Server
 	denials   observe.Denials
-	json      *awsjson.Server
-	queryKeys *queryauth.Authenticator
 	front     *httpd.Server
 	website   *httpd.Server // nil if websites have no listener of their own
 
-	requests, ec2Requests, identityRequests *observe.Requests
+	requests *observe.Requests
 
 	listener, adminListener, websiteListener net.Listener
 	tls                                      *tls.Config

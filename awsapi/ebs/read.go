@@ -1,0 +1,107 @@
+package ebs
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"fmt"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/chunk"
+)
+
+const (
+	minPage, maxPage = 100, 10000
+	tokenLife        = 7 * 24 * time.Hour // what EBS promises
+)
+
+// token returns the token for a block of a snapshot, and for the page that begins with it.
+func token(snapshot string, index int64) string {
+	return base64.StdEncoding.EncodeToString(fmt.Appendf(nil, "%s/%d", snapshot, index))
+}
+
+// list returns a page of the blocks in which two snapshots differ, and the rest of the output.
+func (s *service) list(ctx context.Context, r *awsjson.Request, first, second string) (page []chunk.Change, out model.ListSnapshotBlocksResponse, err error) {
+	p := parser{s.authorize(ctx, r, second)}
+	if first != "" && p.err == nil {
+		p.err = s.authorize(ctx, r, first)
+	}
+	size := p.number("MaxResults", cmp.Or(r.Query("maxResults"), strconv.Itoa(maxPage)), minPage, maxPage)
+	from := int64(p.number("StartingBlockIndex", cmp.Or(r.Query("startingBlockIndex"), "0"), 0, math.MaxInt32))
+	if p.err != nil {
+		return nil, out, p.err
+	}
+	if next := r.Query("pageToken"); next != "" {
+		text, _ := base64.StdEncoding.DecodeString(next) // any fault shows in the comparison
+		if from, _ = strconv.ParseInt(strings.TrimPrefix(string(text), second+"/"), 10, 32); from < 0 || token(second, from) != next {
+			return nil, out, exception(validation, "INVALID_PAGE_TOKEN", "The page token is not valid.")
+		}
+	}
+	snapshot, page, err := s.compute.ListBlocks(ctx, r.Who.AccountID, first, second, from, size+1)
+	if err != nil {
+		return nil, out, err
+	}
+	out = model.ListSnapshotBlocksResponse{
+		ExpiryTime: &awsjson.Time{Time: r.Start.Add(tokenLife)}, VolumeSize: new(int64(snapshot.SizeGiB)), BlockSize: new(int(chunk.Size)),
+	}
+	if len(page) > size {
+		page, out.NextToken = page[:size], new(token(second, page[size].Index))
+	}
+	return page, out, nil
+}
+
+func (s *service) listSnapshotBlocks(ctx context.Context, r *awsjson.Request, _ string) (any, error) {
+	id := r.Part(1)
+	page, out, err := s.list(ctx, r, "", id)
+	out.Blocks = make([]model.Block, len(page))
+	for n, c := range page {
+		out.Blocks[n] = model.Block{BlockIndex: new(int(c.Index)), BlockToken: new(token(id, c.Index))}
+	}
+	return out, err
+}
+
+// listChangedBlocks gives a second token also for a block that has become zeros, so that a backup tool overwrites it.
+func (s *service) listChangedBlocks(ctx context.Context, r *awsjson.Request, _ string) (any, error) {
+	first, second := r.Query("firstSnapshotId"), r.Part(1)
+	if first == "" {
+		return nil, exception(validation, badValue, "FirstSnapshotId must be specified with SecondSnapshotId.")
+	}
+	page, list, err := s.list(ctx, r, first, second)
+	out := model.ListChangedBlocksResponse{
+		ChangedBlocks: make([]model.ChangedBlock, len(page)),
+		ExpiryTime:    list.ExpiryTime, VolumeSize: list.VolumeSize, BlockSize: list.BlockSize, NextToken: list.NextToken,
+	}
+	for n, c := range page {
+		b := &out.ChangedBlocks[n]
+		if b.BlockIndex = new(int(c.Index)); c.First != (chunk.Hash{}) {
+			b.FirstBlockToken = new(token(first, c.Index))
+		}
+		if c.Index*chunk.Size < *out.VolumeSize<<30 {
+			b.SecondBlockToken = new(token(second, c.Index))
+		}
+	}
+	return out, err
+}
+
+func (s *service) getSnapshotBlock(ctx context.Context, r *awsjson.Request, _ string) (any, error) {
+	id := r.Part(1)
+	p := parser{s.authorize(ctx, r, id)}
+	index := int64(p.number("BlockIndex", r.Part(3), 0, math.MaxInt32))
+	if p.err != nil {
+		return nil, p.err
+	}
+	if r.Query("blockToken") != token(id, index) {
+		return nil, exception(validation, "INVALID_BLOCK_TOKEN", "The block token is not that of this block.")
+	}
+	data, err := s.compute.GetBlock(ctx, r.Who, id, index)
+	sum := sha256.Sum256(data)
+	header := checksumHeaders(sum[:])
+	header[lengthHeader] = strconv.Itoa(len(data))
+	return &awsjson.Reply{Header: header, Data: data}, err
+}

@@ -1,0 +1,149 @@
+// Package ebs serves the EBS direct APIs, which read and write snapshots block by block
+// (https://docs.aws.amazon.com/ebs/latest/APIReference/).
+//
+// Every action asks for permission on its snapshots. So a block token grants nothing, and does not expire: it only shows
+// that the client has the block from a list of this snapshot. The package translates and knows nothing of how blocks are
+// kept.
+package ebs
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/ids"
+)
+
+// Exceptions.
+const (
+	validation errs.Reason = "ValidationException"
+	notFound   errs.Reason = "ResourceNotFoundException"
+	conflict   errs.Reason = "ConflictException"
+	overQuota  errs.Reason = "ServiceQuotaExceededException"
+	internal   errs.Reason = "InternalServerException"
+)
+
+type service struct {
+	compute *compute.Service
+	region  string
+}
+
+// New returns the front end of the EBS direct APIs.
+func New(cfg awshttp.Config, c *compute.Service) (awshttp.Service, error) {
+	s := &service{c, cfg.Region}
+	actions := map[string]awsjson.Action{
+		"StartSnapshot":      awsjson.Do(s.startSnapshot),
+		"PutSnapshotBlock":   s.putSnapshotBlock,
+		"CompleteSnapshot":   s.completeSnapshot,
+		"ListSnapshotBlocks": s.listSnapshotBlocks,
+		"ListChangedBlocks":  s.listChangedBlocks,
+		"GetSnapshotBlock":   s.getSnapshotBlock,
+	}
+	for name, action := range actions {
+		actions[name] = func(ctx context.Context, r *awsjson.Request, body string) (any, error) {
+			out, err := action(ctx, r, body)
+			return out, exceptionOf(err)
+		}
+	}
+	return awsjson.New(cfg, awsjson.API{Model: model.Service(), Actions: actions})
+}
+
+const badValue = "INVALID_PARAMETER_VALUE"
+
+func exception(name errs.Reason, reason, format string, args ...any) error {
+	e := errs.New(errs.Invalid, name, format, args...)
+	e.Detail = map[string]string{"Reason": reason}
+	return e
+}
+
+// exceptionOf converts an error of package compute.
+func exceptionOf(err error) error {
+	e, ok := errors.AsType[*errs.E](err)
+	if !ok || strings.HasSuffix(string(e.Reason), "Exception") {
+		return err
+	}
+	name, reason := validation, badValue
+	switch e.Reason {
+	case compute.InvalidValue, compute.ParameterDependency:
+	case compute.InvalidSize, compute.InvalidBlock, compute.UnrelatedSnapshots:
+		reason = string(e.Reason)
+	case compute.WrongState:
+		reason = "INVALID_SNAPSHOT_ID"
+	case compute.KeyNotFound, compute.KeyState:
+		reason = "INVALID_CUSTOMER_KEY"
+	case compute.KeyDenied:
+		name, reason = awsjson.AccessDenied, "DEPENDENCY_ACCESS_DENIED"
+	case compute.SnapshotNotFound:
+		name, reason = notFound, "SNAPSHOT_NOT_FOUND"
+	case compute.SnapshotLimit:
+		name, reason = overQuota, "DEPENDENCY_SERVICE_QUOTA_EXCEEDED"
+	case "IdempotentParameterMismatch":
+		name = conflict
+	default:
+		if e.Kind == errs.Corrupt {
+			return &errs.E{Kind: errs.Invalid, Reason: internal, Msg: e.Msg, Err: err}
+		}
+		return err
+	}
+	return &errs.E{Kind: errs.Invalid, Reason: name, Msg: e.Msg, Detail: map[string]string{"Reason": reason}, Err: e.Err}
+}
+
+func (s *service) arn(id string) string { return "arn:aws:ec2:" + s.region + "::snapshot/" + id }
+
+// authorize returns an error unless id is the id of a snapshot on which the sender may perform the action.
+func (s *service) authorize(ctx context.Context, r *awsjson.Request, id string) error {
+	if ids.Check(ids.Snapshot, id) != nil {
+		return exception(validation, "INVALID_SNAPSHOT_ID", "The snapshot ID '%.64s' is not valid.", id)
+	}
+	tagged, err := s.compute.Tags(ctx, r.Who.AccountID, id)
+	if err != nil {
+		return err
+	}
+	facts := map[string][]string{}
+	for _, t := range tagged {
+		iam.AddTagCondition(facts, "aws:resourcetag/", t.Key, t.Value)
+	}
+	return r.Authorize(ctx, iam.Request{Resource: s.arn(id), Context: facts})
+}
+
+// parser reads the parameters of a request and keeps the first error.
+type parser struct{ err error }
+
+func (p *parser) require(ok bool, format string, args ...any) {
+	if !ok && p.err == nil {
+		p.err = exception(validation, badValue, format, args...)
+	}
+}
+
+func (p *parser) number(name, text string, least, most int) int {
+	n, err := strconv.Atoi(text)
+	p.require(err == nil && n >= least && n <= most, "%s must be a number from %d to %d.", name, least, most)
+	return n
+}
+
+const (
+	checksumHeader  = "x-amz-Checksum"
+	algorithmHeader = "x-amz-Checksum-Algorithm"
+	lengthHeader    = "x-amz-Data-Length"
+	algorithm       = "SHA256"
+)
+
+func (p *parser) checksum(r *awsjson.Request) []byte {
+	sum, err := base64.StdEncoding.DecodeString(r.Header(checksumHeader))
+	p.require(err == nil && len(sum) == sha256.Size, "Checksum must be a SHA-256 hash in base64.")
+	p.require(r.Header(algorithmHeader) == algorithm, "ChecksumAlgorithm must be %s.", algorithm)
+	return sum
+}
+
+func checksumHeaders(sum []byte) map[string]string {
+	return map[string]string{checksumHeader: base64.StdEncoding.EncodeToString(sum), algorithmHeader: algorithm}
+}

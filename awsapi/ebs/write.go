@@ -1,0 +1,124 @@
+package ebs
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"math"
+	"strconv"
+
+	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/chunk"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/idempotency"
+	"github.com/aureole-cloud/aureole/core/tags"
+)
+
+// startInput is a request to start a snapshot. The hash of its JSON form is stored with the client token, so the form must
+// not change with the API model.
+type startInput struct {
+	VolumeSize  int
+	Parent      string `json:"ParentSnapshotId"`
+	Tags        []tags.Tag
+	Description string
+	ClientToken string
+	Encrypted   *bool
+	KmsKeyArn   string
+	Timeout     *int
+}
+
+// defaultTimeout is in minutes.
+const defaultTimeout = 60
+
+func (s *service) startSnapshot(ctx context.Context, r *awsjson.Request, req *model.StartSnapshotRequest) (*model.StartSnapshotResponse, error) {
+	in := &startInput{
+		VolumeSize: int(awsjson.Value(req.VolumeSize)), Parent: req.ParentSnapshotId, Description: awsjson.Value(req.Description),
+		ClientToken: awsjson.Value(req.ClientToken), Encrypted: req.Encrypted, KmsKeyArn: req.KmsKeyArn, Timeout: req.Timeout,
+	}
+	for _, t := range req.Tags {
+		in.Tags = append(in.Tags, tags.Tag{Key: awsjson.Value(t.Key), Value: awsjson.Value(t.Value)})
+	}
+	if err := s.authorizeStart(ctx, r, in); err != nil {
+		return nil, err
+	}
+	if in.Parent != "" && in.Encrypted != nil {
+		return nil, exception(validation, badValue, "Encrypted and ParentSnapshotId cannot be specified together.")
+	}
+	tagged, err := tags.New(in.Tags)
+	if e, ok := errors.AsType[*errs.E](err); ok {
+		return nil, exception(validation, "INVALID_TAG", "%s", e.Msg)
+	}
+	text, err := json.Marshal(in)
+	if err != nil {
+		return nil, err
+	}
+	p, err := s.compute.StartSnapshot(ctx, r.Who, &compute.StartInput{
+		Token:   idempotency.Token{Account: r.Who.AccountID, Action: r.Action, Token: in.ClientToken, Hash: sha256.Sum256(text), Time: r.Start},
+		SizeGiB: in.VolumeSize, Parent: in.Parent, Description: in.Description, Timeout: awsjson.Or(in.Timeout, defaultTimeout), Tags: tagged,
+		Encryption: compute.Encryption{On: awsjson.Or(in.Encrypted, false), Key: in.KmsKeyArn},
+	})
+	if err != nil {
+		return nil, err
+	}
+	out := &model.StartSnapshotResponse{
+		SnapshotId: &p.ID, OwnerId: &p.Account, ParentSnapshotId: awsjson.Optional(p.Parent), Status: &p.State,
+		Description: awsjson.Optional(p.Description), KmsKeyArn: awsjson.Optional(p.Key.ARN),
+		StartTime: &awsjson.Time{Time: compute.Time(p.Started)}, VolumeSize: new(int64(p.SizeGiB)), BlockSize: new(int(chunk.Size)),
+	}
+	for _, t := range tagged {
+		out.Tags = append(out.Tags, model.Tag{Key: &t.Key, Value: &t.Value})
+	}
+	return out, nil
+}
+
+func (s *service) authorizeStart(ctx context.Context, r *awsjson.Request, in *startInput) error {
+	facts := map[string][]string{"ebs:volumesize": {strconv.Itoa(in.VolumeSize)}, "ebs:description": {in.Description}}
+	for _, t := range in.Tags {
+		iam.AddTagCondition(facts, "aws:requesttag/", t.Key, t.Value)
+		facts["aws:tagkeys"] = append(facts["aws:tagkeys"], t.Key)
+	}
+	if in.Parent != "" {
+		facts["ebs:parentsnapshot"] = []string{s.arn(in.Parent)}
+		if err := s.authorize(ctx, r, in.Parent); err != nil {
+			return err
+		}
+	}
+	if err := r.Authorize(ctx, iam.Request{Resource: s.arn("*"), Context: facts}); err != nil || len(in.Tags) == 0 {
+		return err
+	}
+	return r.Authorize(ctx, iam.Request{Action: "ec2:CreateTags", Resource: s.arn("*"), Context: facts})
+}
+
+func (s *service) putSnapshotBlock(ctx context.Context, r *awsjson.Request, body string) (any, error) {
+	id := r.Part(1)
+	p := parser{s.authorize(ctx, r, id)}
+	index, sum := p.number("BlockIndex", r.Part(3), 0, math.MaxInt32), p.checksum(r)
+	progress := p.number("Progress", cmp.Or(r.Header("x-amz-Progress"), "0"), 0, 100)
+	p.require(r.Header(lengthHeader) == strconv.Itoa(chunk.Size), "DataLength must be %d.", chunk.Size)
+	if p.err != nil {
+		return nil, p.err
+	}
+	err := s.compute.PutBlock(ctx, r.Who, id, chunk.Block{Index: int64(index), Data: []byte(body)}, sum, progress)
+	return &awsjson.Reply{Header: checksumHeaders(sum), JSON: awsjson.None{}}, err
+}
+
+func (s *service) completeSnapshot(ctx context.Context, r *awsjson.Request, _ string) (any, error) {
+	id := r.Part(2)
+	p := parser{s.authorize(ctx, r, id)}
+	count := p.number("ChangedBlocksCount", r.Header("x-amz-ChangedBlocksCount"), 0, math.MaxInt32)
+	var sum []byte
+	if r.Header(checksumHeader) != "" {
+		sum = p.checksum(r)
+		p.require(r.Header("x-amz-Checksum-Aggregation-Method") == "LINEAR", "ChecksumAggregationMethod must be LINEAR.")
+	}
+	if p.err != nil {
+		return nil, p.err
+	}
+	err := s.compute.CompleteSnapshot(ctx, r.Who.AccountID, id, count, sum)
+	return &model.CompleteSnapshotResponse{Status: new(compute.SnapshotCompleted)}, err
+}

@@ -1,0 +1,92 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/awshttp/query"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// createAccessKeyRequest has two parameters more than AWS's, by which the operator brings keys that clients have already.
+type createAccessKeyRequest struct {
+	model.CreateAccessKeyRequest
+	id, secret *string
+}
+
+// DecodeQuery reads the parameters.
+func (in *createAccessKeyRequest) DecodeQuery(d *query.Decoder, n *query.Node) {
+	in.CreateAccessKeyRequest.DecodeQuery(d, n)
+	in.id, in.secret = d.String(n, "AccessKeyId"), d.String(n, "SecretAccessKey")
+}
+
+func (s *server) createAccessKey(ctx context.Context, c *call, in *createAccessKeyRequest) (*model.CreateAccessKeyResponse, error) {
+	if cmp.Or(in.id, in.secret) != nil && !c.Operator {
+		return nil, invalidInput("Only the operator can choose an access key.")
+	}
+	k, err := s.iam.CreateAccessKey(ctx, c.Account(), c.on.Name, val(in.id), iam.NewSecret(val(in.secret)))
+	return &model.CreateAccessKeyResponse{AccessKey: &model.AccessKey{
+		UserName: &k.UserName, AccessKeyId: &k.ID, Status: encodeStatus(k.Off), SecretAccessKey: new(k.Secret.Reveal()), CreateDate: &k.Created,
+	}}, err
+}
+
+func (s *server) listAccessKeys(ctx context.Context, c *call, _ *model.ListAccessKeysRequest) (*model.ListAccessKeysResponse, error) {
+	all, err := s.iam.ListAccessKeys(ctx, c.Account(), c.on.Name)
+	out := new(model.ListAccessKeysResponse)
+	out.AccessKeyMetadata, out.IsTruncated, out.Marker = page(c, all, func(k iam.AccessKey) string { return k.ID }, encodeAccessKey)
+	return out, err
+}
+
+func (s *server) updateAccessKey(ctx context.Context, c *call, in *model.UpdateAccessKeyRequest) (*done, error) {
+	if err := cmp.Or(checkStatus(*in.Status), s.checkAccessKey(ctx, c, *in.AccessKeyId)); err != nil {
+		return nil, err
+	}
+	return nil, s.iam.SetAccessKey(ctx, *in.AccessKeyId, *in.Status == model.StatusTypeActive)
+}
+
+func (s *server) deleteAccessKey(ctx context.Context, c *call, in *model.DeleteAccessKeyRequest) (*done, error) {
+	if err := s.checkAccessKey(ctx, c, *in.AccessKeyId); err != nil {
+		return nil, err
+	}
+	return nil, s.iam.DeleteAccessKey(ctx, *in.AccessKeyId)
+}
+
+func (s *server) getAccessKeyLastUsed(ctx context.Context, c *call, in *model.GetAccessKeyLastUsedRequest) (*model.GetAccessKeyLastUsedResponse, error) {
+	return &model.GetAccessKeyLastUsedResponse{UserName: &c.on.Name, AccessKeyLastUsed: s.lastUsed(ctx, *in.AccessKeyId)}, nil
+}
+
+func (s *server) lastUsed(ctx context.Context, key string) *model.AccessKeyLastUsed {
+	if u := s.iam.LastUsed(ctx, key)[0]; !u.Time.IsZero() {
+		return &model.AccessKeyLastUsed{LastUsedDate: &u.Time, ServiceName: &u.Service, Region: &s.region}
+	}
+	return &model.AccessKeyLastUsed{ServiceName: new("N/A"), Region: new("N/A")}
+}
+
+// checkAccessKey returns an error if an access key does not belong to the user of the request.
+func (s *server) checkAccessKey(ctx context.Context, c *call, id string) error {
+	u, err := s.iam.User(ctx, c.Account(), c.on.Name)
+	if err == nil && !slices.Contains(u.AccessKeys, id) {
+		return iam.NoAccessKey(id)
+	}
+	return err
+}
+
+func checkStatus(status string) error {
+	if status != model.StatusTypeActive && status != model.StatusTypeInactive {
+		return invalidInput("The status can be set to Active or Inactive.")
+	}
+	return nil
+}
+
+func encodeStatus(off bool) *string {
+	if off {
+		return new(model.StatusTypeInactive)
+	}
+	return new(model.StatusTypeActive)
+}
+
+func encodeAccessKey(k iam.AccessKey) model.AccessKeyMetadata {
+	return model.AccessKeyMetadata{UserName: &k.UserName, AccessKeyId: &k.ID, Status: encodeStatus(k.Off), CreateDate: &k.Created}
+}

@@ -1,0 +1,151 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"regexp"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// resource says on what policies must allow an action. It is "*" or a type of resource, as in ARNs; with a slash at its end it
+// means a list of them. "source" is the entity in the parameter PolicySourceArn or Arn, and "key" the user of an access key.
+type resource string
+
+var entityARN = regexp.MustCompile(`^arn:aws:iam::(?:\d{12}|aws):([a-z-]+)/[\x21-\x7E]+$`)
+
+// kind returns the kind of entities of a resource type, or 0.
+func (on resource) kind() iam.Kind {
+	for k := iam.KindUser; k <= iam.KindCertificate; k++ {
+		if k.String() == string(on) {
+			return k
+		}
+	}
+	return 0
+}
+
+func kindOfARN(arn string) iam.Kind {
+	if m := entityARN.FindStringSubmatch(arn); m != nil {
+		return resource(m[1]).kind()
+	}
+	return 0
+}
+
+// admit returns an error if the sender may not perform the action. Only if it may, it learns that the entity is missing.
+func (on resource) admit(ctx context.Context, c *call) (err error) {
+	if c.after, err = base64.RawURLEncoding.DecodeString(c.form.Get("Marker")); err != nil {
+		return invalid("Invalid Marker.")
+	}
+	if err := c.checkARNs(); err != nil {
+		return err
+	}
+	c.ask = iam.Request{Principal: c.Who, Resource: "*"}
+	missing := on.resolve(ctx, c)
+	c.ask.Context = c.conditionKeys()
+	if c.Action == "ChangePassword" {
+		a, _ := c.iam.Account(ctx, c.Account())
+		c.ask.Granted = val(a.Passwords).UsersMayChange
+	}
+	if err = c.may(ctx, c.Action, c.ask.Resource); err == nil && c.creates() && c.form.Values("Tags.member.*.Key") != nil {
+		err = c.may(ctx, "Tag"+c.on.Kind.Title(), c.ask.Resource)
+	}
+	return cmp.Or(err, missing)
+}
+
+func (c *call) checkARNs() error {
+	for _, p := range []struct {
+		name        string
+		first, last iam.Kind
+	}{
+		{"PolicyArn", iam.KindPolicy, iam.KindPolicy}, {"PermissionsBoundary", iam.KindPolicy, iam.KindPolicy},
+		{"OpenIDConnectProviderArn", iam.KindProvider, iam.KindProvider}, {"PolicySourceArn", iam.KindUser, iam.KindRole}, {"Arn", iam.KindUser, iam.KindPolicy},
+	} {
+		if arn := c.form.Get(p.name); arn != "" && (kindOfARN(arn) < p.first || kindOfARN(arn) > p.last) {
+			return invalidInput("ARN %s is not valid.", queryerr.Clip(arn))
+		}
+	}
+	return nil
+}
+
+// creates reports whether the action makes the entity that it is about.
+func (c *call) creates() bool {
+	return c.Action == "Create"+c.on.Kind.Title() || c.Action == "Upload"+c.on.Kind.Title()
+}
+
+// resolve sets the entity of a call and the ARN that policies see. That has the path and the spelling of the entity, whatever
+// the request has. The error says that there is no such entity.
+func (on resource) resolve(ctx context.Context, c *call) (err error) {
+	k := on.kind()
+	name, arn := c.form.Get(k.Title()+"Name"), cmp.Or(c.form.Get(k.Title()+"Arn"), c.form.Get("PolicySourceArn"))
+	mayBeRoot := false
+	switch {
+	case on == "*":
+		return nil
+	case on == "source":
+		k = kindOfARN(arn)
+	case on == "key":
+		key, _ := c.iam.AccessKey(ctx, c.form.Get("AccessKeyId"))
+		if key.AccountID != c.Account() {
+			return iam.NoAccessKey(c.form.Get("AccessKeyId"))
+		}
+		k, name, mayBeRoot = iam.KindUser, key.UserName, true
+	case k == 0:
+		c.ask.Resource = "arn:aws:iam::" + c.Account() + ":" + string(on) + strings.TrimPrefix(c.form.Get("PathPrefix"), "/")
+		return nil
+	case k == iam.KindProvider:
+		name = iam.ProviderName(c.form.Get("Url"))
+	case k == iam.KindUser && name == "":
+		if name, mayBeRoot = c.Who.UserName, true; name == "" {
+			return invalid("Must specify userName when calling with non-User credentials")
+		}
+	}
+	c.on = iam.Holder{Kind: k, Account: c.Account(), Name: cmp.Or(arn, name)}
+	c.ask.Resource = cmp.Or(arn, k.ARN(c.Account(), c.form.Get("Path"), name))
+	c.ask.ResourceAccount, _ = iam.SplitARN(arn)
+	if c.ask.ResourceAccount == "aws" && (on == "source" || strings.HasPrefix(c.Action, "Get") || strings.HasPrefix(c.Action, "List")) {
+		c.ask.ResourceAccount = "" // every account may read AWS's policies
+	}
+	if c.creates() {
+		return nil
+	}
+	e, err := c.iam.Entity(ctx, c.on)
+	if err != nil || kindOfARN(e.ARN) == 0 && k == iam.KindUser && !mayBeRoot { // the root is no user in IAM
+		return k.NotFound(c.on.Name)
+	}
+	c.entity, c.on, c.ask.Resource = e, e.Holder(), e.ARN
+	return nil
+}
+
+func (c *call) conditionKeys() map[string][]string {
+	keys := c.ConditionKeys("us-east-1") // IAM is a global service
+	keys["aws:tagkeys"] = c.form.Values("TagKeys.member.*")
+	values := c.form.Pairs("Tags.member.*.Value")
+	for n, key := range c.form.Pairs("Tags.member.*.Key") {
+		iam.AddRequestTags(keys, []iam.Tag{{Key: key, Value: values[n]}})
+	}
+	iam.AddResourceTags(keys, c.entity.Tags)
+	if c.on.Kind != iam.KindPolicy {
+		keys["iam:policyarn"] = c.form.Values("PolicyArn")
+	}
+	if arn := cmp.Or(c.form.Get("PermissionsBoundary"), c.entity.Boundary); arn != "" {
+		keys["iam:permissionsboundary"] = []string{arn}
+	}
+	return keys
+}
+
+func (c *call) may(ctx context.Context, action, arn string) error {
+	r := c.ask
+	r.Action, r.Resource = "iam:"+action, arn
+	return c.iam.Authorize(ctx, r)
+}
+
+// rename changes the name or the path of the entity. The sender needs the permission for the new ARN too.
+func (c *call) rename(ctx context.Context, name, path *string) error {
+	if err := c.may(ctx, c.Action, c.on.Kind.ARN(c.Account(), *cmp.Or(path, &c.entity.Path), *cmp.Or(name, &c.on.Name))); err != nil {
+		return err
+	}
+	return c.iam.Rename(ctx, c.on, val(name), val(path))
+}

@@ -1,0 +1,86 @@
+package iam
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/aureole-cloud/aureole/awshttp/queryxml"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+const defaultItems = 100
+
+// page returns the part of a list that a request asks for, sorted by key. The marker is the last key of the part before, so
+// it stays valid if members are added or deleted.
+func page[T, M any](c *call, all []T, key func(T) string, encode func(T) M) (members []M, truncated *bool, marker *string) {
+	byKey := map[string]*T{}
+	for i := range all {
+		if k := key(all[i]); k > string(c.after) {
+			byKey[k] = &all[i]
+		}
+	}
+	keys := slices.Sorted(maps.Keys(byKey))
+	most, _ := strconv.Atoi(c.form.Get("MaxItems")) // the decoder has checked it
+	if most = cmp.Or(most, defaultItems); len(keys) > most {
+		keys, marker = keys[:most], new(base64.RawURLEncoding.EncodeToString([]byte(keys[most-1])))
+	}
+	return convert(keys, func(k string) M { return encode(*byKey[k]) }), new(marker != nil), marker
+}
+
+// below removes the entities whose path does not begin with the request's prefix.
+func below[T interface{ HasPathPrefix(string) bool }](c *call, all []T) []T {
+	return slices.DeleteFunc(all, func(e T) bool { return !e.HasPathPrefix(c.form.Get("PathPrefix")) })
+}
+
+// byName is the key of lists of entities. IAM sorts them without regard to case.
+func byName[T interface{ Holder() iam.Holder }](e T) string {
+	h := e.Holder()
+	upper := new(big.Int) // tells apart names that differ only in case, and keeps the marker short
+	for i, c := range h.Name {
+		if unicode.IsUpper(c) {
+			upper.SetBit(upper, i, 1)
+		}
+	}
+	return fmt.Sprintf("%d%s%s %x", h.Kind, h.Account, strings.ToLower(h.Name), upper)
+}
+
+// convert returns the results of f for all members. It never returns nil, which responses would leave out.
+func convert[T, M any](all []T, f func(T) M) []M {
+	out := make([]M, len(all))
+	for i := range all {
+		out[i] = f(all[i])
+	}
+	return out
+}
+
+func same[T any](v T) T { return v }
+
+// emptyList is a result that has only an empty list of that name.
+type emptyList string
+
+// EncodeXML writes the result.
+func (e *emptyList) EncodeXML(w *queryxml.Writer) {
+	w.Empty(string(*e))
+	w.Text("IsTruncated", "false")
+}
+
+// none returns a handler that lists nothing.
+func none[In any](list emptyList) func(context.Context, *call, *In) (*emptyList, error) {
+	return func(context.Context, *call, *In) (*emptyList, error) { return &list, nil }
+}
+
+// absent returns a handler for an action on a thing of which this server has none.
+func absent[In any](thing string) func(context.Context, *call, *In) (*done, error) {
+	return func(context.Context, *call, *In) (*done, error) {
+		return nil, errs.New(errs.NotFound, iam.NoSuchEntity, "The %s cannot be found: this server has none.", thing)
+	}
+}

@@ -1,0 +1,135 @@
+package iam
+
+import (
+	"context"
+	"net/url"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+func (s *server) putUserPolicy(ctx context.Context, c *call, in *model.PutUserPolicyRequest) (*done, error) {
+	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.inlineQuota())
+}
+
+func (s *server) getUserPolicy(ctx context.Context, c *call, in *model.GetUserPolicyRequest) (*model.GetUserPolicyResponse, error) {
+	p, err := s.iam.Policy(ctx, c.on, *in.PolicyName)
+	return &model.GetUserPolicyResponse{UserName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}, err
+}
+
+func (s *server) deleteUserPolicy(ctx context.Context, c *call, in *model.DeleteUserPolicyRequest) (*done, error) {
+	return nil, s.iam.DeletePolicy(ctx, c.on, *in.PolicyName)
+}
+
+func (s *server) attachUserPolicy(ctx context.Context, c *call, in *model.AttachUserPolicyRequest) (*done, error) {
+	return nil, s.iam.AttachPolicy(ctx, c.on, *in.PolicyArn)
+}
+
+func (s *server) detachUserPolicy(ctx context.Context, c *call, in *model.DetachUserPolicyRequest) (*done, error) {
+	return nil, s.iam.DetachPolicy(ctx, c.on, *in.PolicyArn)
+}
+
+func (s *server) putGroupPolicy(ctx context.Context, c *call, in *model.PutGroupPolicyRequest) (*done, error) {
+	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.inlineQuota())
+}
+
+func (s *server) getGroupPolicy(ctx context.Context, c *call, in *model.GetGroupPolicyRequest) (*model.GetGroupPolicyResponse, error) {
+	p, err := s.iam.Policy(ctx, c.on, *in.PolicyName)
+	return &model.GetGroupPolicyResponse{GroupName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}, err
+}
+
+func (s *server) deleteGroupPolicy(ctx context.Context, c *call, in *model.DeleteGroupPolicyRequest) (*done, error) {
+	return nil, s.iam.DeletePolicy(ctx, c.on, *in.PolicyName)
+}
+
+func (s *server) attachGroupPolicy(ctx context.Context, c *call, in *model.AttachGroupPolicyRequest) (*done, error) {
+	return nil, s.iam.AttachPolicy(ctx, c.on, *in.PolicyArn)
+}
+
+func (s *server) detachGroupPolicy(ctx context.Context, c *call, in *model.DetachGroupPolicyRequest) (*done, error) {
+	return nil, s.iam.DetachPolicy(ctx, c.on, *in.PolicyArn)
+}
+
+func (s *server) putRolePolicy(ctx context.Context, c *call, in *model.PutRolePolicyRequest) (*done, error) {
+	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.inlineQuota())
+}
+
+func (s *server) getRolePolicy(ctx context.Context, c *call, in *model.GetRolePolicyRequest) (*model.GetRolePolicyResponse, error) {
+	p, err := s.iam.Policy(ctx, c.on, *in.PolicyName)
+	return &model.GetRolePolicyResponse{RoleName: &c.on.Name, PolicyName: &p.Name, PolicyDocument: encodeDocument(p.Document)}, err
+}
+
+func (s *server) deleteRolePolicy(ctx context.Context, c *call, in *model.DeleteRolePolicyRequest) (*done, error) {
+	return nil, s.iam.DeletePolicy(ctx, c.on, *in.PolicyName)
+}
+
+func (s *server) attachRolePolicy(ctx context.Context, c *call, in *model.AttachRolePolicyRequest) (*done, error) {
+	return nil, s.iam.AttachPolicy(ctx, c.on, *in.PolicyArn)
+}
+
+func (s *server) detachRolePolicy(ctx context.Context, c *call, in *model.DetachRolePolicyRequest) (*done, error) {
+	return nil, s.iam.DetachPolicy(ctx, c.on, *in.PolicyArn)
+}
+
+// listInline lists the inline policies of a user, a group or a role. The three results have the same members.
+func listInline[In any](ctx context.Context, c *call, _ *In) (*model.ListUserPoliciesResponse, error) {
+	all, err := c.iam.ListPolicies(ctx, c.on)
+	out := new(model.ListUserPoliciesResponse)
+	out.PolicyNames, out.IsTruncated, out.Marker = page(c, convert(all, func(p iam.Policy) string { return p.Name }), same, same)
+	return out, err
+}
+
+// listAttached is like listInline, for managed policies.
+func listAttached[In any](ctx context.Context, c *call, _ *In) (*model.ListAttachedUserPoliciesResponse, error) {
+	arns, err := c.iam.AttachedPolicies(ctx, c.on)
+	var all []iam.Entity
+	for _, arn := range arns {
+		if p, err := c.iam.Entity(ctx, iam.Holder{Kind: iam.KindPolicy, Account: c.Account(), Name: arn}); err == nil {
+			all = append(all, p)
+		}
+	}
+	out := new(model.ListAttachedUserPoliciesResponse)
+	out.AttachedPolicies, out.IsTruncated, out.Marker = page(c, below(c, all), byName, func(p iam.Entity) model.AttachedPolicy { return encodeAttached(p.ARN) })
+	return out, err
+}
+
+func encodeAttached(arn string) model.AttachedPolicy {
+	return model.AttachedPolicy{PolicyName: new(arn[strings.LastIndexByte(arn, '/')+1:]), PolicyArn: &arn}
+}
+
+// encodeDocument returns a document as clients decode it: by RFC 3986, where a plus sign is no space.
+func encodeDocument(document string) *string {
+	return new(strings.ReplaceAll(url.QueryEscape(document), "+", "%20"))
+}
+
+// inlineQuota returns how large the inline policies of the entity may be together.
+func (c *call) inlineQuota() int {
+	if c.Operator {
+		return iam.MaxPolicyBytes
+	}
+	return c.on.Kind.InlineQuota()
+}
+
+func (s *server) putUserPermissionsBoundary(ctx context.Context, c *call, in *model.PutUserPermissionsBoundaryRequest) (*done, error) {
+	return nil, s.iam.SetBoundary(ctx, c.on, *in.PermissionsBoundary)
+}
+
+func (s *server) deleteUserPermissionsBoundary(ctx context.Context, c *call, _ *model.DeleteUserPermissionsBoundaryRequest) (*done, error) {
+	return nil, s.iam.SetBoundary(ctx, c.on, "")
+}
+
+func (s *server) putRolePermissionsBoundary(ctx context.Context, c *call, in *model.PutRolePermissionsBoundaryRequest) (*done, error) {
+	return nil, s.iam.SetBoundary(ctx, c.on, *in.PermissionsBoundary)
+}
+
+func (s *server) deleteRolePermissionsBoundary(ctx context.Context, c *call, _ *model.DeleteRolePermissionsBoundaryRequest) (*done, error) {
+	return nil, s.iam.SetBoundary(ctx, c.on, "")
+}
+
+func encodeBoundary(arn string) *model.AttachedPermissionsBoundary {
+	if arn == "" {
+		return nil
+	}
+	return &model.AttachedPermissionsBoundary{PermissionsBoundaryType: new("Policy"), PermissionsBoundaryArn: &arn} // as AWS answers, not as its model says
+}

@@ -1,0 +1,73 @@
+package iam
+
+import (
+	"context"
+
+	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+func (s *server) createRole(ctx context.Context, c *call, in *model.CreateRoleRequest) (*model.CreateRoleResponse, error) {
+	o := iam.RoleOptions{Options: decodeOptions(in.Path, in.Tags, in.PermissionsBoundary), Description: val(in.Description), MaxSession: val(in.MaxSessionDuration)}
+	r, err := s.iam.CreateRole(ctx, c.Account(), *in.RoleName, []byte(*in.AssumeRolePolicyDocument), o)
+	return &model.CreateRoleResponse{Role: encodeWholeRole(r)}, err
+}
+
+func (s *server) getRole(ctx context.Context, c *call, _ *model.GetRoleRequest) (*model.GetRoleResponse, error) {
+	r, err := s.iam.Role(ctx, c.Account(), c.on.Name)
+	out := encodeWholeRole(r)
+	out.RoleLastUsed = s.roleLastUsed(ctx, r.ID)
+	return &model.GetRoleResponse{Role: out}, err
+}
+
+func (s *server) listRoles(ctx context.Context, c *call, _ *model.ListRolesRequest) (*model.ListRolesResponse, error) {
+	out := new(model.ListRolesResponse)
+	out.Roles, out.IsTruncated, out.Marker = page(c, below(c, s.iam.ListRoles(ctx, c.Account())), byName, encodeRole)
+	return out, nil
+}
+
+func (s *server) deleteRole(ctx context.Context, c *call, _ *model.DeleteRoleRequest) (*done, error) {
+	return nil, s.iam.Delete(ctx, c.on)
+}
+
+func (s *server) updateAssumeRolePolicy(ctx context.Context, c *call, in *model.UpdateAssumeRolePolicyRequest) (*done, error) {
+	return nil, s.iam.SetTrust(ctx, c.Account(), c.on.Name, []byte(*in.PolicyDocument))
+}
+
+func (s *server) updateRole(ctx context.Context, c *call, in *model.UpdateRoleRequest) (*model.UpdateRoleResponse, error) {
+	return new(model.UpdateRoleResponse), s.iam.UpdateRole(ctx, c.on, in.Description, in.MaxSessionDuration)
+}
+
+func (s *server) updateRoleDescription(ctx context.Context, c *call, in *model.UpdateRoleDescriptionRequest) (*model.UpdateRoleDescriptionResponse, error) {
+	if err := s.iam.UpdateRole(ctx, c.on, in.Description, nil); err != nil {
+		return nil, err
+	}
+	r, err := s.iam.Role(ctx, c.Account(), c.on.Name)
+	return &model.UpdateRoleDescriptionResponse{Role: encodeWholeRole(r)}, err
+}
+
+// createServiceLinkedRole answers as AWS does for a service that has no such role. No service here has one.
+func (s *server) createServiceLinkedRole(_ context.Context, _ *call, in *model.CreateServiceLinkedRoleRequest) (*model.CreateServiceLinkedRoleResponse, error) {
+	return nil, invalidInput("Cannot find Service Linked Role template for %s: the services of this server need none.", *in.AWSServiceName)
+}
+
+func (s *server) roleLastUsed(ctx context.Context, id string) *model.RoleLastUsed {
+	if u := s.iam.LastUsed(ctx, id)[0]; !u.Time.IsZero() {
+		return &model.RoleLastUsed{LastUsedDate: &u.Time, Region: &s.region}
+	}
+	return new(model.RoleLastUsed)
+}
+
+// encodeWholeRole adds what lists of roles do not have.
+func encodeWholeRole(r iam.Role) *model.Role {
+	out := encodeRole(r)
+	out.Tags, out.PermissionsBoundary = encodeTags(r.Tags), encodeBoundary(r.Boundary)
+	return &out
+}
+
+func encodeRole(r iam.Role) model.Role {
+	return model.Role{
+		Path: &r.Path, RoleName: &r.Name, RoleId: &r.ID, Arn: &r.ARN, CreateDate: &r.Created, AssumeRolePolicyDocument: encodeDocument(r.Trust),
+		Description: optional(r.Description), MaxSessionDuration: &r.MaxSession,
+	}
+}

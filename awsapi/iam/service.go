@@ -1,0 +1,80 @@
+// Package iam implements the actions of IAM. An action is a typed function in the file of its resource and a row in
+// actions.go. The function is called only if the parameters conform to the API model and the sender's policies allow the
+// action. Requests see and change only the account of their sender; core/iam carries them out.
+package iam
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/query"
+	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/awshttp/queryxml"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+type server struct {
+	iam    *iam.Service
+	region string
+}
+
+// New returns the server of IAM.
+func New(cfg awshttp.Config) (*queryserver.Server, error) {
+	s := &server{iam: cfg.IAM, region: cfg.Region}
+	actions := s.actions()
+	run := func(ctx context.Context, r *queryserver.Request, form *query.Form) (queryserver.Result, error) {
+		a, ok := actions[r.Action]
+		if !ok {
+			return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", r.Action)
+		}
+		if r.Who.Temporary() && r.Who.RoleName == "" { // as at AWS without MFA, sessions of users cannot use IAM
+			return nil, errs.New(errs.Denied, "InvalidClientTokenId", "The security token included in the request is invalid")
+		}
+		return a(ctx, &call{Request: r, iam: s.iam, form: form}, form)
+	}
+	return queryserver.New(cfg, queryserver.Service{Name: "IAM", Version: "2010-05-08", Actions: model.Actions(), Run: run})
+}
+
+// call is a request to an action.
+type call struct {
+	*queryserver.Request
+	iam    *iam.Service
+	form   *query.Form
+	on     iam.Holder  // the entity that the action is about
+	entity iam.Entity  // the same, as it was when the request was authorized
+	ask    iam.Request // what was authorized
+	after  []byte      // the decoded marker
+}
+
+type action = func(context.Context, *call, *query.Form) (queryserver.Result, error)
+
+// handle returns an action that policies must allow on the given resource.
+func handle[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](h func(context.Context, *call, *In) (*Out, error), on resource) action {
+	return queryserver.Handler[*call, In, Out, PIn, POut](on.admit, h)
+}
+
+// done is the type of the result of actions that have none. They return nil.
+type done struct{ queryserver.Result }
+
+func invalid(format string, args ...any) error {
+	return errs.New(errs.Invalid, iam.ValidationError, format, args...)
+}
+
+func invalidInput(format string, args ...any) error {
+	return errs.New(errs.Invalid, iam.InvalidInput, format, args...)
+}
+
+// val returns what p points to, or the zero value.
+func val[T any](p *T) T { return *cmp.Or(p, new(T)) }
+
+// optional returns nil for the zero value, which responses leave out.
+func optional[T comparable](v T) *T {
+	if v == *new(T) {
+		return nil
+	}
+	return &v
+}

@@ -1,0 +1,78 @@
+package iam
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+
+	"github.com/aureole-cloud/aureole/awsapi/iam/model"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+func decodeTags(tags []model.Tag) []iam.Tag {
+	return convert(tags, func(t model.Tag) iam.Tag { return iam.Tag{Key: *t.Key, Value: *t.Value} })
+}
+
+// encodeTags returns nil if there are no tags.
+func encodeTags(tags []iam.Tag) []model.Tag {
+	return append([]model.Tag(nil), convert(tags, encodeTag)...)
+}
+
+func encodeTag(t iam.Tag) model.Tag { return model.Tag{Key: &t.Key, Value: &t.Value} }
+
+// listTags lists the tags of an entity of any kind. The results of these actions have the same members.
+func listTags[In any](_ context.Context, c *call, _ *In) (*model.ListUserTagsResponse, error) {
+	// A key may be too long for a marker, so the marker has its beginning and its hash.
+	key := func(t iam.Tag) string { return fmt.Sprintf("%.48s\x00%.8x", t.Key, sha256.Sum256([]byte(t.Key))) }
+	out := new(model.ListUserTagsResponse)
+	out.Tags, out.IsTruncated, out.Marker = page(c, c.entity.Tags, key, encodeTag)
+	return out, nil
+}
+
+func (s *server) tagUser(ctx context.Context, c *call, in *model.TagUserRequest) (*done, error) {
+	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+}
+
+func (s *server) untagUser(ctx context.Context, c *call, in *model.UntagUserRequest) (*done, error) {
+	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+}
+
+func (s *server) tagRole(ctx context.Context, c *call, in *model.TagRoleRequest) (*done, error) {
+	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+}
+
+func (s *server) untagRole(ctx context.Context, c *call, in *model.UntagRoleRequest) (*done, error) {
+	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+}
+
+func (s *server) tagPolicy(ctx context.Context, c *call, in *model.TagPolicyRequest) (*done, error) {
+	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+}
+
+func (s *server) untagPolicy(ctx context.Context, c *call, in *model.UntagPolicyRequest) (*done, error) {
+	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+}
+
+func (s *server) tagInstanceProfile(ctx context.Context, c *call, in *model.TagInstanceProfileRequest) (*done, error) {
+	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+}
+
+func (s *server) untagInstanceProfile(ctx context.Context, c *call, in *model.UntagInstanceProfileRequest) (*done, error) {
+	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+}
+
+func (s *server) tagOpenIDConnectProvider(ctx context.Context, c *call, in *model.TagOpenIDConnectProviderRequest) (*done, error) {
+	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+}
+
+func (s *server) untagOpenIDConnectProvider(ctx context.Context, c *call, in *model.UntagOpenIDConnectProviderRequest) (*done, error) {
+	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+}
+
+func (s *server) tagServerCertificate(ctx context.Context, c *call, in *model.TagServerCertificateRequest) (*done, error) {
+	return nil, s.iam.Tag(ctx, c.on, decodeTags(in.Tags))
+}
+
+func (s *server) untagServerCertificate(ctx context.Context, c *call, in *model.UntagServerCertificateRequest) (*done, error) {
+	return nil, s.iam.Untag(ctx, c.on, in.TagKeys)
+}

@@ -1,0 +1,96 @@
+package kms
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/kms"
+)
+
+// facts are condition keys, in lower case.
+type facts = map[string][]string
+
+// takesAlias reports whether an action accepts an alias for its key. Those that manage a key do not.
+func takesAlias(action string) bool {
+	switch action {
+	case "kms:DescribeKey", "kms:Encrypt", "kms:Decrypt", "kms:ReEncrypt", "kms:GenerateDataKey", "kms:GenerateDataKeyWithoutPlaintext":
+		return true
+	}
+	return false
+}
+
+// crossesAccounts reports whether a key policy can allow an action to another account.
+func crossesAccounts(action string) bool {
+	switch action {
+	case "kms:CreateGrant", "kms:ListGrants", "kms:RetireGrant", "kms:RevokeGrant", "kms:GetKeyRotationStatus":
+		return true
+	}
+	return takesAlias(action)
+}
+
+// aliasIn returns the alias that a name or an ARN has, or "".
+func aliasIn(name string) string {
+	if name = name[strings.LastIndexByte(name, ':')+1:]; strings.HasPrefix(name, "alias/") {
+		return name
+	}
+	return ""
+}
+
+// key returns the key with a name if the sender may use it. The action of u is by default that of the request.
+func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u kms.Use) (kms.Key, error) {
+	k, err := s.find(ctx, r, name)
+	if err != nil {
+		return k, err
+	}
+	return k, authorize(ctx, r, k, name, u)
+}
+
+// find returns the key with a name. It does not ask for permission.
+func (s *service) find(ctx context.Context, r *awsjson.Request, name string) (kms.Key, error) {
+	if aliasIn(name) != "" && !takesAlias(r.Action) {
+		return kms.Key{}, errs.New(errs.Invalid, "InvalidArnException", "Key Aliases are not supported for this operation.")
+	}
+	k, err := s.keys.Find(ctx, r.Who.AccountID, name)
+	if errs.ReasonOf(err) == kms.NotFound && kms.Foreign(r.Who.AccountID, name) {
+		err = hidden(r, nil)
+	}
+	return k, err
+}
+
+// authorize returns an error unless the sender may use a key. name is what the request calls the key.
+func authorize(ctx context.Context, r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
+	u.Principal, u.Action = &r.Who, cmp.Or(u.Action, r.Action)
+	foreign := k.Account != r.Who.AccountID
+	if foreign && !crossesAccounts(r.Action) {
+		return hidden(r, nil)
+	}
+	q := k.Request(u)
+	if alias := aliasIn(name); alias != "" {
+		q.Context["kms:requestalias"] = []string{alias}
+	}
+	err := r.Authorize(ctx, q)
+	if foreign && errs.KindOf(err) == errs.Denied {
+		return hidden(r, err)
+	}
+	return err
+}
+
+// hidden returns the error for a key of another account that does not exist or that the sender may not use.
+func hidden(r *awsjson.Request, cause error) error {
+	e := errs.New(errs.Denied, awsjson.AccessDenied, "User: %s is not authorized to perform: %s on this resource because the resource does "+
+		"not exist in this Region, no resource-based policies allow access, or a resource-based policy explicitly denies access", r.Who.ARN, r.Action)
+	e.Err = cause
+	return e
+}
+
+// change calls fn with the key of a name if the sender may perform the action of the request on it.
+func (s *service) change(ctx context.Context, r *awsjson.Request, name string, f facts, fn func(kms.Key) error) (awsjson.None, error) {
+	k, err := s.key(ctx, r, name, kms.Use{Facts: f})
+	if err == nil {
+		err = fn(k)
+	}
+	return awsjson.None{}, err
+}

@@ -1,0 +1,180 @@
+// Package organizations has the actions of AWS Organizations that make, list and close accounts. All accounts of a server are one
+// organization. Its management account is that of the server's root; no other account learns anything here about a third one.
+package organizations
+
+import (
+	"cmp"
+	"context"
+	"regexp"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awsapi/organizations/model"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+const invalidInput = "InvalidInputException"
+
+var (
+	emailAddress = regexp.MustCompile(`^[^\s@]+@[^\s@]+\.[^\s@]+$`)
+	roleName     = regexp.MustCompile(`^[\w+=,.@-]{0,64}$`)
+)
+
+type service struct {
+	iam        *iam.Service
+	management string // account
+	id         string // of the organization
+}
+
+// New returns the front end of Organizations.
+func New(c awshttp.Config) (awshttp.Service, error) {
+	_, root := c.IAM.Root()
+	s := &service{c.IAM, root.Principal.AccountID, c.IAM.Organization()}
+	return awsjson.New(c, awsjson.API{Model: model.Service(), Invalid: invalidInput, Actions: map[string]awsjson.Action{
+		"DescribeOrganization":        awsjson.Do(s.describeOrganization),
+		"CreateAccount":               awsjson.Do(s.createAccount),
+		"DescribeCreateAccountStatus": awsjson.Do(s.describeCreateAccountStatus),
+		"DescribeAccount":             awsjson.Do(s.describeAccount),
+		"ListAccounts":                awsjson.Do(s.listAccounts),
+		"CloseAccount":                awsjson.Do(s.closeAccount),
+	}})
+}
+
+// authorize returns an error unless the sender belongs to the management account and its policies allow the action.
+func (s *service) authorize(ctx context.Context, r *awsjson.Request, resource string) error {
+	if r.Who.AccountID != s.management {
+		return errs.New(errs.Denied, awsjson.AccessDenied, "You don't have permissions to access this resource.")
+	}
+	return r.Authorize(ctx, iam.Request{Resource: resource})
+}
+
+func (s *service) arn(kind string) string {
+	return "arn:aws:organizations::" + s.management + ":" + kind + "/" + s.id
+}
+
+func (s *service) accountARN(id string) string { return s.arn("account") + "/" + id }
+
+// refusal returns an exception that has the member Reason.
+func refusal(exception errs.Reason, reason, message string) error {
+	return &errs.E{Kind: errs.Invalid, Reason: exception, Msg: message, Detail: map[string]string{"Reason": reason}}
+}
+
+func (s *service) describeOrganization(ctx context.Context, r *awsjson.Request, _ *model.DescribeOrganizationRequest) (*model.DescribeOrganizationResponse, error) {
+	return &model.DescribeOrganizationResponse{Organization: &model.Organization{
+		Id: &s.id, Arn: new(s.arn("organization")), MasterAccountId: &s.management, MasterAccountArn: new(s.accountARN(s.management)),
+		// This is the feature set without service control policies.
+		FeatureSet: new("CONSOLIDATED_BILLING"), AvailablePolicyTypes: []model.PolicyTypeSummary{},
+	}}, r.Authorize(ctx, iam.Request{})
+}
+
+// A request to create an account ends before it is answered, so it need not be stored: its id says how it ended.
+const (
+	requestPrefix = "car-" // then the id of the account
+	emailExists   = requestPrefix + "emailalreadyexists"
+)
+
+func (s *service) createAccount(ctx context.Context, r *awsjson.Request, in *model.CreateAccountRequest) (*model.CreateAccountResponse, error) {
+	if err := s.authorize(ctx, r, "*"); err != nil {
+		return nil, err
+	}
+	pattern := refusal(invalidInput, "INVALID_PATTERN", "You provided a value that does not match the required pattern.")
+	role := awsjson.Value(in.RoleName)
+	if !emailAddress.MatchString(in.Email) || !roleName.MatchString(role) {
+		return nil, pattern
+	}
+	a, err := s.iam.CreateAccount(ctx, in.AccountName, in.Email, cmp.Or(role, "OrganizationAccountAccessRole"))
+	if err == nil {
+		return s.status(ctx, requestPrefix+a.ID)
+	}
+	switch errs.KindOf(err) {
+	case errs.Exists:
+		return s.status(ctx, emailExists)
+	case errs.Invalid:
+		err = pattern
+	case errs.Limit:
+		err = refusal("ConstraintViolationException", "ACCOUNT_NUMBER_LIMIT_EXCEEDED", "You have exceeded the allowed number of AWS accounts.")
+	}
+	return nil, err
+}
+
+func (s *service) describeCreateAccountStatus(ctx context.Context, r *awsjson.Request, in *model.DescribeCreateAccountStatusRequest) (*model.DescribeCreateAccountStatusResponse, error) {
+	if err := s.authorize(ctx, r, "*"); err != nil {
+		return nil, err
+	}
+	out, err := s.status(ctx, *in.CreateAccountRequestId)
+	return (*model.DescribeCreateAccountStatusResponse)(out), err
+}
+
+func (s *service) status(ctx context.Context, id string) (*model.CreateAccountResponse, error) {
+	if id == emailExists {
+		return &model.CreateAccountResponse{CreateAccountStatus: &model.CreateAccountStatus{
+			Id: &id, State: new("FAILED"), FailureReason: new("EMAIL_ALREADY_EXISTS"),
+		}}, nil
+	}
+	a, err := s.iam.Account(ctx, strings.TrimPrefix(id, requestPrefix))
+	if err != nil {
+		return nil, errs.New(errs.NotFound, "CreateAccountStatusNotFoundException", "You specified a create account request that doesn't exist.")
+	}
+	return &model.CreateAccountResponse{CreateAccountStatus: &model.CreateAccountStatus{
+		Id: &id, State: new("SUCCEEDED"), AccountId: &a.ID, AccountName: &a.DisplayName,
+		RequestedTimestamp: awsjson.Seconds(a.Created), CompletedTimestamp: awsjson.Seconds(a.Created),
+	}}, nil
+}
+
+// account returns an account if the sender may perform the action on it.
+func (s *service) account(ctx context.Context, r *awsjson.Request, id string) (iam.Account, error) {
+	if err := s.authorize(ctx, r, s.accountARN(id)); err != nil {
+		return iam.Account{}, err
+	}
+	a, err := s.iam.Account(ctx, id)
+	if err != nil {
+		err = errs.New(errs.NotFound, "AccountNotFoundException", "You specified an account that doesn't exist.")
+	}
+	return a, err
+}
+
+func (s *service) encodeAccount(a iam.Account) model.Account {
+	m := model.Account{
+		Id: &a.ID, Arn: new(s.accountARN(a.ID)), Name: &a.DisplayName, Email: &a.Email, Status: new("ACTIVE"),
+		State: new("ACTIVE"), JoinedMethod: new("CREATED"), JoinedTimestamp: awsjson.Seconds(a.Created),
+	}
+	if a.Closed {
+		m.Status, m.State = new("SUSPENDED"), new("CLOSED")
+	}
+	return m
+}
+
+func (s *service) describeAccount(ctx context.Context, r *awsjson.Request, in *model.DescribeAccountRequest) (*model.DescribeAccountResponse, error) {
+	a, err := s.account(ctx, r, *in.AccountId)
+	return &model.DescribeAccountResponse{Account: new(s.encodeAccount(a))}, err
+}
+
+func (s *service) listAccounts(ctx context.Context, r *awsjson.Request, in *model.ListAccountsRequest) (*model.ListAccountsResponse, error) {
+	if err := s.authorize(ctx, r, "*"); err != nil {
+		return nil, err
+	}
+	page, next, ok := awsjson.Page(s.iam.Accounts(ctx), func(a iam.Account) string { return a.ID },
+		awsjson.Value(in.NextToken), awsjson.Or(in.MaxResults, 20))
+	if !ok {
+		return nil, refusal(invalidInput, "INVALID_NEXT_TOKEN", "You specified an invalid value for nextToken.")
+	}
+	out := &model.ListAccountsResponse{Accounts: []model.Account{}, NextToken: awsjson.Optional(next)}
+	for _, a := range page {
+		out.Accounts = append(out.Accounts, s.encodeAccount(a))
+	}
+	return out, nil
+}
+
+func (s *service) closeAccount(ctx context.Context, r *awsjson.Request, in *model.CloseAccountRequest) (none awsjson.None, _ error) {
+	switch a, err := s.account(ctx, r, *in.AccountId); {
+	case err != nil:
+		return none, err
+	case a.Closed:
+		return none, errs.New(errs.Conflict, "AccountAlreadyClosedException", "You attempted to close an account that is already closed.")
+	case a.ID == s.management:
+		return none, refusal("ConstraintViolationException", "CANNOT_CLOSE_MANAGEMENT_ACCOUNT", "The management account cannot be closed.")
+	}
+	return none, s.iam.SetClosed(ctx, *in.AccountId, true)
+}

@@ -1,0 +1,170 @@
+package rbin
+
+import (
+	"context"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/awsapi/rbin/model"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/ids"
+)
+
+// kinds has the kinds of ids by the type of their resources.
+var kinds = map[string]ids.Kind{"EBS_SNAPSHOT": ids.Snapshot, "EC2_IMAGE": ids.Image, "EBS_VOLUME": ids.Volume}
+
+func typeOf(rule *compute.Rule) string {
+	for name, kind := range kinds {
+		if string(kind) == rule.Kind {
+			return name
+		}
+	}
+	return ""
+}
+
+func decodeResourceTags(list []model.ResourceTag) []compute.Tag {
+	decoded := make([]compute.Tag, len(list))
+	for n, t := range list {
+		decoded[n] = compute.Tag{Key: *t.ResourceTagKey, Value: awsjson.Value(t.ResourceTagValue)}
+	}
+	return decoded
+}
+
+func encodeResourceTags(list []compute.Tag) []model.ResourceTag {
+	encoded := make([]model.ResourceTag, len(list))
+	for n, t := range list {
+		encoded[n] = model.ResourceTag{ResourceTagKey: &t.Key, ResourceTagValue: awsjson.Optional(t.Value)}
+	}
+	return encoded
+}
+
+// selectResources replaces the lists of tags that say which resources a rule is for. A list that is nil stays.
+func selectResources(rule *compute.Rule, include, exclude []model.ResourceTag) {
+	if include != nil {
+		rule.Include = decodeResourceTags(include)
+	}
+	if exclude != nil {
+		rule.Exclude = decodeResourceTags(exclude)
+	}
+}
+
+// encodeRule returns the response of GetRule, which has all members of the responses of the actions that change a rule.
+func (s *service) encodeRule(r *awsjson.Request, rule *compute.Rule) *model.GetRuleResponse {
+	out := &model.GetRuleResponse{
+		Identifier: &rule.ID, RuleArn: new(s.arn(r, rule.ID)), Description: &rule.Description,
+		RetentionPeriod: &model.RetentionPeriod{RetentionPeriodValue: &rule.Days, RetentionPeriodUnit: "DAYS"},
+		ResourceTags:    encodeResourceTags(rule.Include), ExcludeResourceTags: encodeResourceTags(rule.Exclude),
+		ResourceType: new(typeOf(rule)), Status: new("available"), LockState: awsjson.Optional(rule.LockState()),
+	}
+	if rule.CheckUnlocked() != nil {
+		out.LockConfiguration = &model.LockConfiguration{
+			UnlockDelay: &model.UnlockDelay{UnlockDelayValue: &rule.UnlockDays, UnlockDelayUnit: "DAYS"},
+		}
+	}
+	if awsjson.Value(out.LockState) == compute.RuleUnlocking {
+		out.LockEndTime = &awsjson.Time{Time: compute.Time(rule.Unlocks)}
+	}
+	return out
+}
+
+func (s *service) createRule(ctx context.Context, r *awsjson.Request, in *model.CreateRuleRequest) (*model.CreateRuleResponse, error) {
+	given := decodeTags(in.Tags)
+	facts := requestFacts(given)
+	facts["rbin:request/resourcetype"] = []string{in.ResourceType}
+	rule := &compute.Rule{Kind: string(kinds[in.ResourceType]), Description: awsjson.Value(in.Description), Days: *in.RetentionPeriod.RetentionPeriodValue}
+	selectResources(rule, in.ResourceTags, in.ExcludeResourceTags)
+	actions := []string{r.Action}
+	if l := in.LockConfiguration; l != nil {
+		rule.UnlockDays, actions = *l.UnlockDelay.UnlockDelayValue, append(actions, "rbin:LockRule")
+	}
+	if len(in.Tags) > 0 {
+		actions = append(actions, "rbin:TagResource")
+	}
+	for _, action := range actions {
+		if err := r.Authorize(ctx, iam.Request{Action: action, Resource: s.arn(r, "*"), Context: facts}); err != nil {
+			return nil, err
+		}
+	}
+	if err := addTags(rule, given); err != nil {
+		return nil, err
+	}
+	if err := s.compute.CreateRule(ctx, r.Who.AccountID, rule); err != nil {
+		return nil, err
+	}
+	out := s.encodeRule(r, rule)
+	return &model.CreateRuleResponse{
+		Identifier: out.Identifier, RuleArn: out.RuleArn, Description: out.Description, RetentionPeriod: out.RetentionPeriod,
+		ResourceTags: out.ResourceTags, ExcludeResourceTags: out.ExcludeResourceTags, ResourceType: out.ResourceType,
+		Status: out.Status, LockState: out.LockState, LockConfiguration: out.LockConfiguration, Tags: in.Tags,
+	}, nil
+}
+
+func (s *service) getRule(ctx context.Context, r *awsjson.Request, _ *model.GetRuleRequest) (*model.GetRuleResponse, error) {
+	rule, err := s.find(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return s.encodeRule(r, rule), nil
+}
+
+func (s *service) updateRule(ctx context.Context, r *awsjson.Request, in *model.UpdateRuleRequest) (*model.GetRuleResponse, error) {
+	return s.change(ctx, r, func(rule *compute.Rule) error {
+		if in.ResourceType != "" && in.ResourceType != typeOf(rule) {
+			return invalid("The resource type of a rule cannot be changed.")
+		}
+		if in.RetentionPeriod != nil {
+			rule.Days = *in.RetentionPeriod.RetentionPeriodValue
+		}
+		rule.Description = awsjson.Or(in.Description, rule.Description)
+		selectResources(rule, in.ResourceTags, in.ExcludeResourceTags)
+		return rule.CheckUnlocked()
+	})
+}
+
+func (s *service) lockRule(ctx context.Context, r *awsjson.Request, in *model.LockRuleRequest) (*model.GetRuleResponse, error) {
+	return s.change(ctx, r, func(rule *compute.Rule) error { return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue) })
+}
+
+func (s *service) unlockRule(ctx context.Context, r *awsjson.Request, _ *model.UnlockRuleRequest) (*model.GetRuleResponse, error) {
+	return s.change(ctx, r, (*compute.Rule).Unlock)
+}
+
+func (s *service) deleteRule(ctx context.Context, r *awsjson.Request, _ *model.DeleteRuleRequest) (*model.DeleteRuleResponse, error) {
+	rule, err := s.find(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	return &model.DeleteRuleResponse{}, s.compute.DeleteRule(ctx, r.Who.AccountID, rule.ID)
+}
+
+func (s *service) listRules(ctx context.Context, r *awsjson.Request, in *model.ListRulesRequest) (*model.ListRulesResponse, error) {
+	if err := r.Authorize(ctx, iam.Request{Context: map[string][]string{"rbin:request/resourcetype": {in.ResourceType}}}); err != nil {
+		return nil, err
+	}
+	all, err := s.compute.Rules(ctx, r.Who.AccountID)
+	if err != nil {
+		return nil, err
+	}
+	has := func(have []compute.Tag, asked []model.ResourceTag) bool {
+		return len(asked) == 0 ||
+			slices.ContainsFunc(decodeResourceTags(asked), func(t compute.Tag) bool { return slices.Contains(have, t) })
+	}
+	found := []model.RuleSummary{}
+	for _, rule := range all {
+		if typeOf(rule) == in.ResourceType && (in.LockState == "" || in.LockState == rule.LockState()) &&
+			has(rule.Include, in.ResourceTags) && has(rule.Exclude, in.ExcludeResourceTags) {
+			e := s.encodeRule(r, rule)
+			found = append(found, model.RuleSummary{
+				Identifier: e.Identifier, RuleArn: e.RuleArn, Description: e.Description,
+				RetentionPeriod: e.RetentionPeriod, LockState: e.LockState,
+			})
+		}
+	}
+	page, next, ok := awsjson.Page(found, func(x model.RuleSummary) string { return *x.Identifier },
+		awsjson.Value(in.NextToken), awsjson.Or(in.MaxResults, 1000))
+	if !ok {
+		return nil, invalid("The token is not valid.")
+	}
+	return &model.ListRulesResponse{Rules: page, NextToken: awsjson.Optional(next)}, nil
+}

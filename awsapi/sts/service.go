@@ -1,0 +1,79 @@
+// Package sts implements the actions of STS. An action is a typed function and a row in [New]. core/iam decides who gets
+// a session, because policies of other accounts may allow it.
+package sts
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/aureole-cloud/aureole/awsapi/sts/model"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/query"
+	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+type server struct {
+	iam    *iam.Service
+	region string
+}
+
+type call = queryserver.Request
+
+// New returns the server of STS.
+func New(cfg awshttp.Config) (*queryserver.Server, error) {
+	s := &server{iam: cfg.IAM, region: cfg.Region}
+	anybody := func(context.Context, *call) error { return nil }
+	actions := map[string]func(context.Context, *call, *query.Form) (queryserver.Result, error){
+		"AssumeRole":                 queryserver.Handler(anybody, s.assumeRole),
+		"AssumeRoleWithWebIdentity":  queryserver.Handler(anybody, s.assumeRoleWithWebIdentity),
+		"GetSessionToken":            queryserver.Handler(anybody, s.getSessionToken),
+		"GetFederationToken":         queryserver.Handler(anybody, s.getFederationToken),
+		"DecodeAuthorizationMessage": queryserver.Handler(s.authorize, s.decodeAuthorizationMessage),
+		"GetAccessKeyInfo":           queryserver.Handler(s.authorize, s.getAccessKeyInfo),
+		"GetCallerIdentity":          queryserver.Handler(anybody, s.getCallerIdentity),
+	}
+	run := func(ctx context.Context, c *call, form *query.Form) (queryserver.Result, error) {
+		if c.Who.Temporary() && c.Who.RoleName == "" && c.Action != "GetCallerIdentity" && (c.Action != "AssumeRole" || c.Who.UserName == "") {
+			// Federated users may only ask who they are. Sessions of users may also assume roles.
+			return nil, errs.New(errs.Denied, iam.AccessDenied, "Cannot call %s with session credentials", c.Action)
+		}
+		if a, ok := actions[c.Action]; ok {
+			return a(ctx, c, form)
+		}
+		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not supported by this server.", c.Action)
+	}
+	return queryserver.New(cfg, queryserver.Service{Name: "STS", Version: "2011-06-15", Actions: model.Actions(), Unsigned: "AssumeRoleWithWebIdentity", Run: run})
+}
+
+func (s *server) getCallerIdentity(_ context.Context, c *call, _ *model.GetCallerIdentityRequest) (*model.GetCallerIdentityResponse, error) {
+	return &model.GetCallerIdentityResponse{Arn: &c.Who.ARN, UserId: &c.Who.UserID, Account: &c.Who.AccountID}, nil
+}
+
+// authorize returns an error if the policies of the sender do not allow an action that has no resource.
+func (s *server) authorize(ctx context.Context, c *call) error {
+	return s.iam.Authorize(ctx, iam.Request{Principal: c.Who, Action: "sts:" + c.Action, Resource: "*", Context: c.ConditionKeys(s.region)})
+}
+
+func (s *server) getAccessKeyInfo(ctx context.Context, _ *call, in *model.GetAccessKeyInfoRequest) (*model.GetAccessKeyInfoResponse, error) {
+	account, err := s.iam.AccountOfKey(ctx, *in.AccessKeyId)
+	return &model.GetAccessKeyInfoResponse{Account: &account}, err
+}
+
+// decodeAuthorizationMessage opens a message about a principal of the sender's account.
+func (s *server) decodeAuthorizationMessage(_ context.Context, c *call, in *model.DecodeAuthorizationMessageRequest) (*model.DecodeAuthorizationMessageResponse, error) {
+	text, err := s.iam.OpenMessage(*in.EncodedMessage)
+	if err != nil {
+		return nil, err
+	}
+	var m struct {
+		Context struct{ Principal struct{ ARN string } }
+	}
+	err = json.Unmarshal(text, &m)
+	if account, _ := iam.SplitARN(m.Context.Principal.ARN); err != nil || account != c.Account() {
+		return nil, errs.New(errs.Invalid, iam.InvalidMessage, "The message is not about this account.")
+	}
+	return &model.DecodeAuthorizationMessageResponse{DecodedMessage: new(string(text))}, nil
+}

@@ -1,0 +1,52 @@
+package awshttp
+
+import (
+	"errors"
+	"io"
+	"time"
+
+	"github.com/valyala/fasthttp"
+
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
+)
+
+// maxBody is the maximum size of a request body in bytes, as at AWS.
+const maxBody = 1 << 20
+
+// errBusy means that requests of unauthenticated senders use too much memory.
+var errBusy = errors.New("awshttp: too many requests are being read")
+
+// bodyTimeout limits the time for receiving a body, because the sender cannot be authenticated before its end.
+const bodyTimeout = time.Minute
+
+// readBody reads the body of a request in the Query or JSON protocol. tooLarge says that the body is larger than
+// maxBody, and was not read to its end. The error may be errBusy.
+func readBody(ctx *fasthttp.RequestCtx) (body []byte, tooLarge bool, err error) {
+	length := ctx.Request.Header.ContentLength()
+	switch {
+	case length > maxBody:
+		return nil, true, nil
+	case length == 0:
+		return nil, false, nil
+	}
+	var src io.Reader
+	for size := 4 << 10; ; size *= 2 { // reserve memory as data arrives, not for the whole announced length
+		if !httpd.Hold(ctx, int64(size-cap(body)), bodyTimeout) {
+			return nil, false, errBusy
+		}
+		body = append(make([]byte, 0, size), body...)
+		if src == nil {
+			src = httpd.BodyStream(ctx)
+		}
+		n, err := io.ReadFull(src, body[len(body):size])
+		body = body[:len(body)+n]
+		switch {
+		case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF) && (length < 0 || len(body) == length):
+			return body, len(body) > maxBody, nil
+		case err != nil:
+			return body, false, err
+		case len(body) > maxBody:
+			return nil, true, nil
+		}
+	}
+}

@@ -1,0 +1,216 @@
+package awshttp
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/gofiber/fiber/v2"
+	"github.com/valyala/fasthttp"
+
+	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/awshttp/queryauth"
+	"github.com/aureole-cloud/aureole/core/sigv4"
+)
+
+// Router lets all services share one listener. It finds the service of a request from the request line and the headers.
+// It checks, in this order: the signing name in a SigV4 signature, the path, the header X-Amz-Target, and an Action and
+// a Version in the query or in a form that is posted to /. All other requests are for S3.
+//
+// The router verifies no signature: a service refuses a request that was not meant for the service.
+type Router struct {
+	s3      S3
+	catchUp func(context.Context) error
+	keys    *queryauth.Authenticator
+
+	bySigningName, byPath, byTarget, byVersion map[string]Service
+}
+
+// NewRouter returns a router that knows only S3. catchUp must return once this node knows every change that was made
+// through other nodes. If catchUp fails, the request is refused before its signature is checked, because the access keys
+// in memory may be outdated.
+func NewRouter(c Config, s3 S3, catchUp func(context.Context) error) (*Router, error) {
+	keys, err := queryauth.New(c.IAM, sigv4.Config{Region: c.Region})
+	if err != nil {
+		return nil, fmt.Errorf("awshttp: %w", err)
+	}
+	return &Router{
+		s3: s3, catchUp: catchUp, keys: keys,
+		bySigningName: map[string]Service{}, byPath: map[string]Service{},
+		byTarget: map[string]Service{}, byVersion: map[string]Service{},
+	}, nil
+}
+
+// Add adds a service. It takes both results of the service's constructor, and returns err if err is not nil. It also
+// returns an error if another service has a part of the same route. Call Add only before the first request.
+func (r *Router) Add(s Service, err error) error {
+	if err != nil {
+		return err
+	}
+	claim := func(table map[string]Service, key string) {
+		if table[key] != nil {
+			err = fmt.Errorf("awshttp: two services have %q in their routes", key)
+		} else if key != "" {
+			table[key] = s
+		}
+	}
+	route := s.Route()
+	claim(r.bySigningName, route.SigningName)
+	claim(r.byTarget, route.Target)
+	claim(r.byVersion, route.Version)
+	for _, path := range route.Paths {
+		claim(r.byPath, path)
+	}
+	return err
+}
+
+const noQuorum = "This server cannot reach a majority of its cluster. Try again, or try another server."
+
+// Handle is the handler of the listener.
+func (r *Router) Handle(c *fiber.Ctx) error {
+	fctx := c.Context()
+	s, byForm := r.find(fctx)
+	switch {
+	case !r.caughtUp(fctx, s):
+	case s == nil || r.s3.Website(string(fctx.Host())):
+		r.s3.Handle(fctx)
+	default:
+		r.serve(fctx, s, byForm)
+	}
+	return nil
+}
+
+// WhenCaughtUp returns a handler for another listener of S3. The handler calls next once this node has caught up.
+func (r *Router) WhenCaughtUp(next fiber.Handler) fiber.Handler {
+	return func(c *fiber.Ctx) error {
+		if !r.caughtUp(c.Context(), nil) {
+			return nil
+		}
+		return next(c)
+	}
+}
+
+// caughtUp waits for the changes of other nodes. If they cannot be had, caughtUp writes the error of s, or of S3 if s is
+// nil, and returns false.
+func (r *Router) caughtUp(fctx *fasthttp.RequestCtx, s Service) bool {
+	if r.catchUp(context.Background()) == nil {
+		return true
+	}
+	httpd.WillClose(fctx)
+	if s == nil {
+		r.s3.Unavailable(fctx, noQuorum)
+	} else {
+		s.Unavailable(fctx, noQuorum)
+	}
+	return false
+}
+
+// Expect returns the status for the headers of a request that waits for "100 Continue".
+func (r *Router) Expect(fctx *fasthttp.RequestCtx) int {
+	if s, _ := r.find(fctx); s != nil || r.catchUp(context.Background()) != nil {
+		return fasthttp.StatusContinue
+	}
+	return r.s3.Expect(fctx)
+}
+
+// serve reads the body of a request and passes the request to s, or to the service that the form names if byForm is set.
+func (r *Router) serve(fctx *fasthttp.RequestCtx, s Service, byForm bool) {
+	if r.keys.CheckKey(context.Background(), fctx, time.Now()) != nil {
+		httpd.WillClose(fctx)
+		s.Handle(fctx, nil, false) // refuses the unknown access key, so the body need not be read
+		return
+	}
+	body, tooLarge, err := readBody(fctx)
+	incomplete := tooLarge || err != nil
+	if incomplete {
+		httpd.WillClose(fctx)
+	}
+	if errors.Is(err, errBusy) {
+		s.Throttle(fctx)
+		return
+	}
+	if byForm {
+		s = lookUp(r.byVersion, formVersion(body))
+	}
+	s.Handle(fctx, body, incomplete)
+}
+
+// find returns the service of a request, or nil for S3. byForm says that the version in the body may name another service.
+func (r *Router) find(fctx *fasthttp.RequestCtx) (s Service, byForm bool) {
+	name := scope(fctx)
+	if string(name) == "s3" {
+		return nil, false
+	}
+	if s := r.bySigningName[string(name)]; s != nil {
+		return s, false
+	}
+	// The request has no SigV4 signature, or comes from an old tool with a signing name of its own.
+	path := fctx.Path()
+	for prefix, s := range r.byPath {
+		if rest, ok := bytes.CutPrefix(path, []byte(prefix)); ok && (len(rest) == 0 || rest[0] == '/') {
+			return s, false
+		}
+	}
+	if len(path) != 1 { // the Query and JSON protocols use only the path /, and S3 has few operations there
+		return nil, false
+	}
+	if target := fctx.Request.Header.Peek("X-Amz-Target"); fctx.IsPost() && len(target) > 0 {
+		target = target[:max(0, bytes.LastIndexByte(target, '.'))]
+		return lookUp(r.byTarget, target[bytes.LastIndexByte(target, '.')+1:]), false // some clients put a namespace first
+	}
+	if raw := fctx.URI().QueryString(); bytes.Contains(raw, []byte("Action=")) && fctx.QueryArgs().Has("Action") {
+		return lookUp(r.byVersion, fctx.QueryArgs().Peek("Version")), false
+	}
+	if fctx.IsPost() && bytes.HasPrefix(fctx.Request.Header.ContentType(), []byte("application/x-www-form-urlencoded")) {
+		return r.byVersion[Any], true
+	}
+	return nil, false
+}
+
+func lookUp(table map[string]Service, key []byte) Service {
+	if s := table[string(key)]; s != nil {
+		return s
+	}
+	return table[Any]
+}
+
+// formVersion returns the parameter Version of a form, or nil.
+func formVersion(body []byte) []byte {
+	for item := range bytes.SplitSeq(body, []byte("&")) {
+		if v, ok := bytes.CutPrefix(item, []byte("Version=")); ok {
+			return v
+		}
+	}
+	return nil
+}
+
+// scope returns the service in the credential scope of a SigV4 signature (key/date/region/service/aws4_request), from the
+// header or the query. It returns nil if there is none.
+func scope(ctx *fasthttp.RequestCtx) []byte {
+	auth := ctx.Request.Header.Peek("Authorization")
+	if bytes.HasPrefix(auth, []byte("AWS4-")) {
+		_, cred, ok := bytes.Cut(auth, []byte("Credential="))
+		if !ok {
+			return nil
+		}
+		if i := bytes.IndexAny(cred, ", "); i >= 0 {
+			cred = cred[:i]
+		}
+		return service(cred)
+	}
+	if len(auth) > 0 || !bytes.Contains(ctx.URI().QueryString(), []byte("X-Amz-Credential")) {
+		return nil
+	}
+	return service(ctx.QueryArgs().Peek("X-Amz-Credential"))
+}
+
+// service returns the last field but one. Count from the end, because access keys of some other servers contain slashes.
+func service(cred []byte) []byte {
+	rest, ok := bytes.CutSuffix(cred, []byte("/aws4_request"))
+	if !ok {
+		return nil
+	}
+	return rest[bytes.LastIndexByte(rest, '/')+1:]
+}

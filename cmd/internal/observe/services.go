@@ -1,0 +1,48 @@
+package observe
+
+import (
+	"strings"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/aureole-cloud/aureole/awshttp"
+)
+
+// Services counts the requests of each service under the service's own name, as in aureole_kms_requests_total. The zero
+// value is ready for use. It implements prometheus.Collector and awshttp.Observer.
+type Services struct {
+	byName sync.Map // signing name -> *Requests
+}
+
+// Observe implements awshttp.Observer.
+func (s *Services) Observe(e *awshttp.Event) {
+	// Dashboards of the first version read two shared sets of metrics, whose operations begin with the service.
+	switch e.Service {
+	case "iam", "sts":
+		s.requests("sts").Observe(e)
+	case "cloudtrail", "ebs", "json", "kms", "organizations", "rbin", "ssm":
+		s.requests("json").Observe(e)
+	}
+	if e.Service != "sts" && e.Service != "json" {
+		s.requests(e.Service).count(e, e.Operation[strings.IndexByte(e.Operation, ':')+1:])
+	}
+}
+
+func (s *Services) requests(name string) *Requests {
+	r, ok := s.byName.Load(name)
+	if !ok {
+		r, _ = s.byName.LoadOrStore(name, NewRequests(name))
+	}
+	return r.(*Requests)
+}
+
+// Describe implements prometheus.Collector. It describes nothing, because a service's metrics appear with its first request.
+func (s *Services) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (s *Services) Collect(ch chan<- prometheus.Metric) {
+	for _, r := range s.byName.Range {
+		r.(*Requests).Collect(ch)
+	}
+}

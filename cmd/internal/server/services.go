@@ -1,0 +1,61 @@
+package server
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/awsapi/cloudtrail"
+	"github.com/aureole-cloud/aureole/awsapi/ebs"
+	"github.com/aureole-cloud/aureole/awsapi/iam"
+	"github.com/aureole-cloud/aureole/awsapi/kms"
+	"github.com/aureole-cloud/aureole/awsapi/organizations"
+	"github.com/aureole-cloud/aureole/awsapi/rbin"
+	"github.com/aureole-cloud/aureole/awsapi/ssm"
+	"github.com/aureole-cloud/aureole/awsapi/sts"
+	"github.com/aureole-cloud/aureole/awshttp"
+	"github.com/aureole-cloud/aureole/awshttp/awsjson"
+	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/core/idempotency"
+	"github.com/aureole-cloud/aureole/core/keypair"
+	"github.com/aureole-cloud/aureole/core/launchtemplate"
+	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/ec2api"
+)
+
+// openServices returns the router with the front ends of all AWS services.
+func (s *Server) openServices() (*awshttp.Router, error) {
+	requests, log := new(observe.Services), s.log.With("part", "api")
+	c := awshttp.Config{
+		IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion, DisableV2: s.cfg.SigV4Only,
+		Observer: s.observers(requests, log), Logger: log,
+	}
+	r, err := awshttp.NewRouter(c, s.s3, s.store.CatchUp)
+	if err != nil {
+		return nil, err
+	}
+	s.identity, err = iam.New(c)
+	return r, errors.Join(
+		s.registry.Register(requests),
+		r.Add(s.identity, err),
+		r.Add(s.newEC2(c)),
+		r.Add(cloudtrail.New(c, s.audit.management)),
+		r.Add(ebs.New(c, s.compute)),
+		r.Add(kms.New(c, s.keys)),
+		r.Add(organizations.New(c)),
+		r.Add(rbin.New(c, s.compute)),
+		r.Add(ssm.New(c, s.compute)),
+		r.Add(sts.New(c)),
+		r.Add(awsjson.NewFallback(c)),
+	)
+}
+
+func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
+	sweeper := idempotency.StartSweeper(s.store, c.Logger)
+	s.onClose("client tokens", func() error { sweeper.Stop(); return nil })
+	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store)
+	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
+	return ec2api.New(ec2api.Config{
+		Config: c, Tags: tags.NewService(s.store, s.networks, s.compute, pairs, templates), Network: s.networks,
+		Compute: s.compute, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
+	})
+}
