@@ -28,10 +28,9 @@ type Principal struct {
 	Issued      time.Time // start of the session
 	Facts       Facts     // facts of the principal's request; nil for internal operations
 
-	entity  *entityRecord   // the user or role, as it was when the request began
-	session *session        // nil for an access key of a user
-	allowed *allowedObjects // of the session; may be nil
-	usage   [2]*usage       // of the entity and of the access key; may be nil
+	entity  *entityRecord // the user or role, as it was when the request began
+	session *session      // nil for an access key of a user
+	usage   [2]*usage     // of the entity and of the access key; may be nil
 }
 
 // Facts provides the condition keys of a request, in lower case (aws:sourceip), with their values. It is called only if a

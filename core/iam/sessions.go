@@ -108,7 +108,6 @@ func (s *Service) Credential(ctx context.Context, accessKeyID, token string, now
 	}
 	r.credential = Credential{Secret: NewSecret(ses.Secret), SessionToken: NewSecret(strings.Clone(token)), Expires: unixTime(ses.Expires), Principal: p}
 	r.docs = s.policiesOf(&p)
-	r.credential.Principal.allowed = s.allowedObjects(r.generation, &r.docs)
 	ses.resolved.Store(r)
 	return r.credential, nil
 }

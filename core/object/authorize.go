@@ -134,9 +134,6 @@ func (s *Service) evaluateAccess(ctx context.Context, who *iam.Principal, b *buc
 		return s.allowedByACL(ctx, who, b, q, &r)
 	}
 	r.Policy = b.policyFor(who, q.action)
-	if r.Policy == nil && who.AlwaysAllowed(r.Action, r.ResourceAccount, r.Resource) {
-		return nil
-	}
 	if err := s.completeContext(ctx, who, b, q, &r); err != nil {
 		return err
 	}

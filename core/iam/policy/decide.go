@@ -110,30 +110,6 @@ func evaluate(docs []*Document, r *Request) (d Decision) {
 	return d
 }
 
-// AllowedPrefixes returns prefixes of ARNs. The documents allow the action on every resource with such a prefix, whatever the
-// condition keys are, if the resource is in the principal's account and neither has nor requires a policy.
-func (d *Documents) AllowedPrefixes(action string) (prefixes []string) {
-	if d.Boundary != nil || len(d.Session) > 0 {
-		return nil
-	}
-	for _, doc := range d.Identity {
-		for i := 0; doc != nil && i < len(doc.Statements); i++ {
-			switch s := &doc.Statements[i]; {
-			case !s.hasAction(action):
-			case s.Effect != Allow:
-				return nil
-			case s.Principal == nil && !s.NotResource && len(s.Conditions) == 0:
-				for _, r := range s.Resources {
-					if prefix, ok := strings.CutSuffix(r, "*"); ok && !strings.ContainsAny(prefix, "*?$") {
-						prefixes = append(prefixes, prefix)
-					}
-				}
-			}
-		}
-	}
-	return prefixes
-}
-
 // Match is a statement about the action of a request.
 type Match struct {
 	*Statement
