@@ -60,7 +60,7 @@ func (s *Service) getAnnotation(ctx context.Context, who *iam.Principal, in *Ann
 func (s *Service) openAnnotation(ctx context.Context, b *bucket, key string, r *record, a *annotation, data *kms.DataKey) (Body, error) {
 	a.salt = a.ID
 	if !a.Is(rows.FlagInRecord) {
-		v, err := s.kv.Get(ctx, b.shard, r.PayloadRow(b.ID, key, a.ID))
+		v, err := s.kv.Get(ctx, b.shards.Of(key), r.PayloadRow(b.ID, key, a.ID))
 		if errors.Is(err, kv.ErrNotFound) {
 			return nil, errMoved
 		} else if err != nil {

@@ -108,7 +108,7 @@ func (s *Service) recordAnnotationStatus(ctx context.Context, b *bucket, r *rows
 	copy(id[:], r.ID)
 	owner := rootOf(b.Owner)
 	err := s.updateMetadata(ctx, &owner, b, r.Key, id.String(), func(tx *keyTx, f found) error {
-		if _, err := s.kv.Get(ctx, tx.b.shard, rowKey); errors.Is(err, kv.ErrNotFound) {
+		if _, err := s.kv.Get(ctx, tx.shard(), rowKey); errors.Is(err, kv.ErrNotFound) {
 			return errNoChange
 		} else if err != nil {
 			return err

@@ -76,7 +76,7 @@ func (s *Service) readAnnotation(ctx context.Context, b *bucket, key string, r *
 	if r.AnnotationSet().Count == 0 {
 		return nil, nil
 	}
-	v, err := s.kv.Get(ctx, b.shard, r.AnnotationRow(b.ID, key, name))
+	v, err := s.kv.Get(ctx, b.shards.Of(key), r.AnnotationRow(b.ID, key, name))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {
@@ -123,7 +123,7 @@ func (tx *keyTx) endAnnotation(r *record, a *annotation) error {
 	if a.Is(rows.FlagInline) {
 		return nil
 	}
-	v, err := tx.s.kv.Get(tx.ctx, tx.b.shard, row)
+	v, err := tx.s.kv.Get(tx.ctx, tx.shard(), row)
 	if errors.Is(err, kv.ErrNotFound) {
 		return errAgain
 	} else if err != nil {
@@ -167,7 +167,7 @@ var errEnough = errors.New("object: enough annotations")
 
 // eachAnnotation calls fn for the annotations of r, sorted by name and beginning at from, until fn returns an error.
 func (s *Service) eachAnnotation(ctx context.Context, b *bucket, key string, r *record, from string, fn func(view kv.View, name string, a *annotation) error) error {
-	view, err := s.kv.View(ctx, b.shard)
+	view, err := s.kv.View(ctx, b.shards.Of(key))
 	if err != nil {
 		return err
 	}

@@ -83,7 +83,7 @@ func (s *Service) UsageOf(ctx context.Context, who iam.Principal, bucket string)
 }
 
 func (s *Service) usage(ctx context.Context, b *bucket) (Usage, error) {
-	view, err := s.kv.View(ctx, b.shard)
+	view, err := s.kv.View(ctx, b.shards.Home())
 	if err != nil {
 		return Usage{}, err
 	}

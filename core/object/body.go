@@ -20,7 +20,7 @@ func (s *Service) openBody(ctx context.Context, b *bucket, key string, r *record
 	case r.Is(rows.FlagInRecord):
 		return openInline(r, r.Detail.Body, data, offset, length)
 	case r.Is(rows.FlagInline):
-		v, err := kv.Peek(ctx, s.kv, b.shard, rows.BodyKey(b.ID, key, r.ID))
+		v, err := kv.Peek(ctx, s.kv, b.shards.Of(key), rows.BodyKey(b.ID, key, r.ID))
 		if errors.Is(err, kv.ErrNotFound) {
 			return nil, errMoved
 		} else if err != nil {

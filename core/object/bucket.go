@@ -16,7 +16,7 @@ import (
 // bucket is the cached state of a bucket. It is immutable: a newer state is a new value.
 type bucket struct {
 	Bucket
-	shard    kv.Shard
+	shards   rows.BucketShards
 	stateRow []byte   // key of the bucket state, the row that every write is conditioned on
 	revision kv.Index // of that row when it was read
 	versions []byte   // keys of the counters that every write changes
@@ -98,10 +98,10 @@ func (s *Service) loadBucket(ctx context.Context, name string) (*bucket, error) 
 // created or deleted, and does not exist for callers.
 func (s *Service) readBucketState(ctx context.Context, outer Bucket, st *bucketConfigs) (*bucket, error) {
 	b := &bucket{
-		Bucket: outer, shard: s.shards.Of(outer.ID, ""), stateRow: rows.BucketStateKey(outer.ID),
+		Bucket: outer, shards: s.shards.Bucket(outer.ID), stateRow: rows.BucketStateKey(outer.ID),
 		versions: rows.CounterKey(outer.ID, rows.CntVersions), bytes: rows.CounterKey(outer.ID, rows.CntBytes), settings: st,
 	}
-	v, err := s.kv.Get(ctx, b.shard, b.stateRow)
+	v, err := s.kv.Get(ctx, b.shards.Home(), b.stateRow)
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, noSuchBucket(outer.Name)
 	} else if err != nil {
@@ -156,7 +156,7 @@ func (s *Service) checkInView(v kv.View, b *bucket) error {
 
 // isStale reports whether b is outdated. If the bucket does not exist any more, it returns an error.
 func (s *Service) isStale(ctx context.Context, b *bucket) (bool, error) {
-	v, err := s.kv.Get(ctx, b.shard, b.stateRow)
+	v, err := s.kv.Get(ctx, b.shards.Home(), b.stateRow)
 	if errors.Is(err, kv.ErrNotFound) {
 		s.buckets.drop(b.Name)
 		return true, noSuchBucket(b.Name)

@@ -92,7 +92,7 @@ func (s *Service) putBucketEncryption(ctx context.Context, who *iam.Principal, n
 	case e.Method != EncryptNone && s.cfg.Keys == nil:
 		return errs.New(errs.NotImplemented, "", "There is no key service")
 	}
-	err = s.commitIn(ctx, b, func(b *bucket, batch *kv.Batch) error {
+	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		setBucketEncryption(p, e)
 		batch.Put(b.stateRow, rows.Encode(p))

@@ -149,7 +149,7 @@ func (s *Service) Live(ctx context.Context, owner blobref.BackRef, ref blobref.R
 	if err != nil || leases.has(writeLease(n.WriteID)) || leases.has(keyLease(n.Bucket, n.Key)) {
 		return true, err
 	}
-	view, err := s.kv.View(ctx, s.shards.Of(n.Bucket, n.Key))
+	view, err := s.kv.View(ctx, s.shards.Bucket(n.Bucket).Of(n.Key))
 	if err != nil {
 		return false, err
 	}

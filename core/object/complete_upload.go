@@ -317,7 +317,7 @@ func (s *Service) completedBefore(ctx context.Context, b *bucket, in *CompleteIn
 	if !ok {
 		return nil, nil
 	}
-	v, err := s.kv.Get(ctx, b.shard, rows.DoneKey(b.ID, in.Key, id))
+	v, err := s.kv.Get(ctx, b.shards.Of(in.Key), rows.DoneKey(b.ID, in.Key, id))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {

@@ -272,7 +272,7 @@ func (s *Service) makeBucketState(ctx context.Context, name string, id rows.Buck
 	var b kv.Batch
 	b.IfAbsent(rows.BucketStateKey(id))
 	b.Put(rows.BucketStateKey(id), rows.Encode(&p))
-	_, err := s.kv.Commit(ctx, s.shards.Of(id, ""), &b)
+	_, err := s.kv.Commit(ctx, s.shards.Bucket(id).Home(), &b)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		return errTaken
 	}

@@ -70,7 +70,7 @@ func (s *Service) createUpload(ctx context.Context, who *iam.Principal, in *Crea
 		u.id = rows.NewVersionID(s.now(), tx.cur.ID)
 	}
 	then := b.Encryption
-	err = s.commitIn(ctx, b, func(b *bucket, batch *kv.Batch) error {
+	err = s.commitIn(ctx, b, b.shards.Of(in.Key), func(b *bucket, batch *kv.Batch) error {
 		if err := env.checkUnchanged(then, b.Encryption); err != nil {
 			return err
 		}

@@ -44,7 +44,7 @@ func (s *Service) putDefaultStorageClass(ctx context.Context, who *iam.Principal
 	if err != nil {
 		return err
 	}
-	err = s.commitIn(ctx, b, func(b *bucket, batch *kv.Batch) error {
+	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		p.Class = number
 		batch.Put(b.stateRow, rows.Encode(p))

@@ -121,7 +121,7 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 	}
 	// The version is really absent only if the current version has not changed. Otherwise it may have become the current one
 	// in between.
-	v, err := tx.s.kv.Get(tx.ctx, tx.b.shard, tx.row)
+	v, err := tx.s.kv.Get(tx.ctx, tx.shard(), tx.row)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
 	}

@@ -51,7 +51,7 @@ func (s *Service) deleteBucket(ctx context.Context, who *iam.Principal, name str
 
 // checkEmpty returns an error if the bucket has versions or delete markers.
 func (s *Service) checkEmpty(ctx context.Context, b *bucket) error {
-	view, err := s.kv.View(ctx, b.shard)
+	view, err := b.shards.View(ctx, s.kv)
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func (s *Service) writeDeleteIntent(ctx context.Context, name string, id rows.Bu
 func (s *Service) removeBucketState(ctx context.Context, b *bucket, intended kv.Index) error {
 	for {
 		// In this order: resolveIntent rewrites the intent and then the state.
-		state, err := s.kv.Get(ctx, b.shard, b.stateRow)
+		state, err := s.kv.Get(ctx, b.shards.Home(), b.stateRow)
 		if err == nil || errors.Is(err, kv.ErrNotFound) {
 			err = s.checkIntent(ctx, b.Name, intended)
 		}
@@ -119,7 +119,7 @@ func (s *Service) removeBucketState(ctx context.Context, b *bucket, intended kv.
 		batch.IfRevision(b.stateRow, state.Revision)
 		batch.IfCounterAtMost(rows.CounterKey(b.ID, rows.CntVersions), 0)
 		batch.Delete(b.stateRow)
-		_, err = s.kv.Commit(ctx, b.shard, &batch)
+		_, err = s.kv.Commit(ctx, b.shards.Home(), &batch)
 		if !errors.Is(err, kv.ErrConditionFailed) {
 			return err
 		}
@@ -131,7 +131,7 @@ func (s *Service) removeBucketState(ctx context.Context, b *bucket, intended kv.
 		}
 		// The bucket was not empty for a moment, so look again. If the counter still differs from the rows, an invariant is
 		// broken.
-		v, err := s.kv.Get(ctx, b.shard, rows.CounterKey(b.ID, rows.CntVersions))
+		v, err := s.kv.Get(ctx, b.shards.Home(), rows.CounterKey(b.ID, rows.CntVersions))
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return err
 		}

@@ -28,7 +28,7 @@ func (s *Service) find(ctx context.Context, b *bucket, key, version string) (fou
 	}
 	row := rows.ObjectKey(b.ID, key)
 	for last := kv.Index(0); ; {
-		v, err := s.kv.Get(ctx, b.shard, row)
+		v, err := s.kv.Get(ctx, b.shards.Of(key), row)
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return found{}, err
 		}
@@ -48,7 +48,7 @@ func (s *Service) find(ctx context.Context, b *bucket, key, version string) (fou
 				id = cur.NullBelow
 			}
 			if !id.IsZero() {
-				r, _, _, err := s.readVersion(ctx, b, rows.VersionKey(b.ID, key, id))
+				r, _, _, err := s.readVersion(ctx, b, key, rows.VersionKey(b.ID, key, id))
 				if err != nil {
 					return found{}, err
 				}

@@ -217,7 +217,7 @@ func (r Range) resolve(size int64) (off, n int64, ok bool) {
 // manifestOf opens the manifest of a version.
 func (s *Service) manifestOf(ctx context.Context, b *bucket, key string, id rows.VersionID) (*rows.Manifest, error) {
 	return rows.OpenManifest(func(chunk uint32) ([]byte, error) {
-		v, err := s.kv.Get(ctx, b.shard, rows.ChunkKey(b.ID, key, id, chunk))
+		v, err := s.kv.Get(ctx, b.shards.Of(key), rows.ChunkKey(b.ID, key, id, chunk))
 		if errors.Is(err, kv.ErrNotFound) {
 			return nil, errMoved
 		}

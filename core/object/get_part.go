@@ -123,7 +123,7 @@ func (s *Service) readPart(ctx context.Context, who *iam.Principal, b *bucket, i
 
 // partUnderWay returns a part of an upload that is not completed.
 func (s *Service) partUnderWay(ctx context.Context, b *bucket, in *GetPartInput, u *upload) (*uploadedPart, error) {
-	v, err := s.kv.Get(ctx, b.shard, rows.PartKey(b.ID, in.Key, u.id, in.PartNumber))
+	v, err := s.kv.Get(ctx, b.shards.Of(in.Key), rows.PartKey(b.ID, in.Key, u.id, in.PartNumber))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, noSuchPart(in)
 	} else if err != nil {
@@ -143,7 +143,7 @@ func (s *Service) partOfObject(ctx context.Context, who *iam.Principal, b *bucke
 	if !ok {
 		return nil, absence
 	}
-	v, err := s.kv.Get(ctx, b.shard, rows.DoneKey(b.ID, in.Key, id))
+	v, err := s.kv.Get(ctx, b.shards.Of(in.Key), rows.DoneKey(b.ID, in.Key, id))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, absence
 	} else if err != nil {

@@ -89,7 +89,7 @@ func (s *Service) resolveIntent(ctx context.Context, name string, v kv.Value) er
 		return err
 	}
 	id := rows.BucketID(in.Bucket.ID)
-	shard, row := s.shards.Of(id, ""), rows.BucketStateKey(id)
+	shard, row := s.shards.Bucket(id).Home(), rows.BucketStateKey(id)
 	if in.Kind == intentCreate {
 		var b kv.Batch
 		b.Delete(row)
@@ -159,10 +159,18 @@ func (s *Service) finishDelete(ctx context.Context, name string, data []byte) er
 	return err
 }
 
-// purge deletes the remaining rows of a deleted bucket from its shard: uploads and counters. No rows can be added at the
+// purge deletes the remaining rows of a deleted bucket from its shards: uploads and counters. No rows can be added at the
 // same time, because every write is conditioned on the bucket state.
 func (s *Service) purge(ctx context.Context, id rows.BucketID) error {
-	shard := s.shards.Of(id, "")
+	for _, shard := range s.shards.Bucket(id).All() {
+		if err := s.purgeShard(ctx, shard, id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Service) purgeShard(ctx context.Context, shard kv.Shard, id rows.BucketID) error {
 	for {
 		more, err := s.purgeParts(ctx, shard, id)
 		if err != nil {

@@ -119,7 +119,7 @@ func (s *Service) change(ctx context.Context, b *bucket, key string, fn func(tx 
 
 // readCurrent reads the current version.
 func (tx *keyTx) readCurrent() error {
-	v, err := tx.s.kv.Get(tx.ctx, tx.b.shard, tx.row)
+	v, err := tx.s.kv.Get(tx.ctx, tx.shard(), tx.row)
 	if errors.Is(err, kv.ErrNotFound) {
 		tx.cur, tx.raw, tx.curRev = nil, nil, 0
 		return nil
@@ -151,7 +151,7 @@ func (tx *keyTx) commit() error {
 	if err != nil {
 		return err
 	}
-	_, err = tx.s.kv.Commit(tx.ctx, tx.b.shard, &tx.batch)
+	_, err = tx.s.kv.Commit(tx.ctx, tx.shard(), &tx.batch)
 	done(err == nil || !outcomeKnown(err))
 	if err == nil {
 		tx.s.outbox.added(tx.posted)
@@ -184,3 +184,6 @@ func (tx *keyTx) count(r *record, n int64) {
 		tx.markers += n
 	}
 }
+
+// shard returns the shard that the transaction reads and commits to.
+func (tx *keyTx) shard() kv.Shard { return tx.b.shards.Of(tx.key) }

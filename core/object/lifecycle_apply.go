@@ -35,7 +35,10 @@ func (p *lifecyclePass) apply(ctx context.Context, b *bucket, items []lifecycleI
 	}
 	for len(items) > 0 {
 		begun := time.Now()
-		n := min(batchItems, len(items))
+		n := 1
+		for n < min(batchItems, len(items)) && b.shards.Of(items[n].key) == b.shards.Of(items[0].key) {
+			n++
+		}
 		if err := p.applyBatch(ctx, b, items[:n]); err != nil {
 			return err
 		}
@@ -83,7 +86,7 @@ func (p *lifecyclePass) applyBatch(ctx context.Context, b *bucket, items []lifec
 	if len(all.Ops) == 0 {
 		return nil
 	}
-	_, err := p.s.kv.Commit(ctx, b.shard, &all)
+	_, err := p.s.kv.Commit(ctx, b.shards.Of(items[0].key), &all)
 	switch {
 	case err == nil:
 		p.done.add(counts)
@@ -169,7 +172,7 @@ func (tx *keyTx) expire() error {
 
 func (p *lifecyclePass) decideNoncurrent(tx *keyTx, c *bucketconfig.Lifecycle, item lifecycleItem) (LifecycleResult, error) {
 	row := rows.VersionKey(tx.b.ID, tx.key, item.id)
-	r, _, rev, err := p.s.readVersion(tx.ctx, tx.b, row)
+	r, _, rev, err := p.s.readVersion(tx.ctx, tx.b, tx.key, row)
 	if err != nil {
 		return LifecycleResult{}, err
 	}
@@ -205,7 +208,7 @@ func (r *LifecycleResult) add(o LifecycleResult) {
 // dropUpload aborts an upload and enqueues the blobs of its parts for the collector. Unless initiated is zero, the upload
 // must have been created in that second.
 func (s *Service) dropUpload(ctx context.Context, b *bucket, key, uploadID string, initiated time.Time) error {
-	return s.commitIn(ctx, b, func(b *bucket, batch *kv.Batch) error {
+	return s.commitIn(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
 		u, err := s.findUpload(ctx, b, key, uploadID)
 		if err != nil {
 			return err

@@ -158,7 +158,7 @@ func (p *lifecyclePass) scan(ctx context.Context, b *bucket) (items []lifecycleI
 	case phaseUploads:
 		fam, look = rows.FamUpload, p.upload
 	}
-	view, err := p.s.kv.View(ctx, b.shard)
+	view, err := b.shards.View(ctx, p.s.kv)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -47,7 +47,7 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 		return nil, invalidArgument("Argument maxKeys must be an integer between 0 and 2147483647")
 	}
 	max := min(in.MaxKeys, MaxListKeys)
-	view, err := s.kv.View(ctx, b.shard)
+	view, err := b.shards.View(ctx, s.kv)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +59,7 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 	if max == 0 {
 		return page, nil
 	}
-	query := pageQuery{b.ID, b.shard, view.Index(), in.Prefix, in.Delimiter, in.StartAfter, max}
+	query := pageQuery{b.ID, b.shards.Home(), view.Index(), in.Prefix, in.Delimiter, in.StartAfter, max}
 	if page := s.folders.get(query); page != nil {
 		return page, nil
 	}

@@ -27,7 +27,7 @@ func (s *Service) listUploads(ctx context.Context, who *iam.Principal, in *ListU
 	if in.Max < 0 {
 		return nil, invalidArgument("Argument max-uploads must be an integer between 0 and 2147483647")
 	}
-	view, err := s.kv.View(ctx, b.shard)
+	view, err := b.shards.View(ctx, s.kv)
 	if err != nil {
 		return nil, err
 	}

@@ -80,7 +80,7 @@ func (s *Service) listVersions(ctx context.Context, who *iam.Principal, in *List
 	if err := l.readMarker(); err != nil {
 		return nil, err
 	}
-	view, err := s.kv.View(ctx, b.shard)
+	view, err := b.shards.View(ctx, s.kv)
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@ func (s *Service) putLockConfig(ctx context.Context, who *iam.Principal, name st
 	if err := c.validate(&s.cfg.Dialect); err != nil {
 		return err
 	}
-	err = s.commitIn(ctx, b, func(b *bucket, batch *kv.Batch) error {
+	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		if b.Versioning != VersioningEnabled {
 			return errs.New(errs.Conflict, InvalidBucketState,
 				"Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration").On(name)

@@ -284,7 +284,7 @@ func (s *Service) giveUp(ctx context.Context, b *bucket, q queueID, r *outboxRow
 
 // drain processes the rows of a queue until it is empty or a row fails.
 func (s *Service) drain(ctx context.Context, q queueID) error {
-	b, err := s.bucketByID(ctx, q.shard, q.bucket)
+	b, err := s.bucketByID(ctx, q.bucket)
 	if err != nil {
 		return err
 	}
@@ -359,8 +359,8 @@ func (s *Service) outboxRows(ctx context.Context, q queueID) ([]outboxRow, error
 }
 
 // bucketByID returns the bucket with an ID; nil if it does not exist any more.
-func (s *Service) bucketByID(ctx context.Context, shard kv.Shard, id rows.BucketID) (*bucket, error) {
-	v, err := s.kv.Get(ctx, shard, rows.BucketStateKey(id))
+func (s *Service) bucketByID(ctx context.Context, id rows.BucketID) (*bucket, error) {
+	v, err := s.kv.Get(ctx, s.shards.Bucket(id).Home(), rows.BucketStateKey(id))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, nil
 	} else if err != nil {

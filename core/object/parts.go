@@ -57,7 +57,7 @@ func (s *Service) findUpload(ctx context.Context, b *bucket, key, uploadID strin
 	if !ok {
 		return nil, noSuchUpload(key, uploadID)
 	}
-	v, err := s.kv.Get(ctx, b.shard, rows.UploadKey(b.ID, key, id))
+	v, err := s.kv.Get(ctx, b.shards.Of(key), rows.UploadKey(b.ID, key, id))
 	if errors.Is(err, kv.ErrNotFound) {
 		if err := s.checkBucketExists(ctx, b); err != nil {
 			return nil, err
@@ -73,7 +73,7 @@ func (s *Service) findUpload(ctx context.Context, b *bucket, key, uploadID strin
 // uploadParts returns at most max parts of an upload, sorted by number and beginning at first. It also returns the revision
 // of the upload's epoch, the row that every new part changes. The revision is zero if there never was a part.
 func (s *Service) uploadParts(ctx context.Context, b *bucket, key string, id rows.VersionID, first, max int) ([]rows.UploadedPart, kv.Index, error) {
-	view, err := s.kv.View(ctx, b.shard)
+	view, err := s.kv.View(ctx, b.shards.Of(key))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -102,16 +102,16 @@ func partsEnd(b rows.BucketID, key string, id rows.VersionID) []byte {
 	return append(rows.KeyWithID(rows.FamPart, b, key, id), 0xFF, 0xFF, 0xFF)
 }
 
-// commitIn calls build and commits its batch, on the condition that the bucket state has not changed. If it has, it tries
-// again with the current state, so build may run several times.
-func (s *Service) commitIn(ctx context.Context, b *bucket, build func(b *bucket, batch *kv.Batch) error) error {
+// commitIn calls build and commits its batch to a shard of b, on the condition that the bucket state has not changed. After a
+// conflict commitIn tries again with the current state, so build may run several times.
+func (s *Service) commitIn(ctx context.Context, b *bucket, shard kv.Shard, build func(b *bucket, batch *kv.Batch) error) error {
 	for conflicts := 0; ; conflicts++ {
 		var batch kv.Batch
 		if err := build(b, &batch); err != nil {
 			return err
 		}
 		batch.IfRevision(b.stateRow, b.revision)
-		_, err := s.kv.Commit(ctx, b.shard, &batch)
+		_, err := s.kv.Commit(ctx, shard, &batch)
 		if !errors.Is(err, kv.ErrConditionFailed) || conflicts >= maxConflicts {
 			return err
 		}

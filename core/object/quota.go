@@ -92,7 +92,7 @@ func quotaExceeded(of string) error {
 
 // counter returns the value of a counter of a bucket.
 func (s *Service) counter(ctx context.Context, b *bucket, which byte) (int64, error) {
-	v, err := s.kv.Get(ctx, b.shard, b.counter(which))
+	v, err := s.kv.Get(ctx, b.shards.Home(), b.counter(which))
 	if errors.Is(err, kv.ErrNotFound) {
 		return 0, nil
 	} else if err != nil {
@@ -123,7 +123,7 @@ func (s *Service) setBucketQuota(ctx context.Context, name string, q Quota) erro
 	if err != nil {
 		return err
 	}
-	err = s.commitIn(ctx, b, func(b *bucket, batch *kv.Batch) error {
+	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		p.QuotaObjects, p.QuotaBytes = q.Objects, q.Bytes
 		batch.Put(b.stateRow, rows.Encode(p))

@@ -147,7 +147,7 @@ func (in *RenameInput) checkDestination(cur *record, now time.Time) error {
 // their back references keep it.
 func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 	move := func(from, to []byte) error {
-		v, err := tx.s.kv.Get(tx.ctx, tx.b.shard, from)
+		v, err := tx.s.kv.Get(tx.ctx, src.shard(), from)
 		if errors.Is(err, kv.ErrNotFound) {
 			return errAgain // the object was deleted in between
 		} else if err != nil {

@@ -213,7 +213,7 @@ func (s *Service) replicateRemote(ctx context.Context, b *bucket, who []iam.Prin
 // that asked for it from the outbox, so each row counts once.
 func (s *Service) recordReplicationStatus(ctx context.Context, b *bucket, key string, id rows.VersionID, rowKey []byte, status ReplicationStatus) error {
 	err := s.change(ctx, b, key, func(tx *keyTx) error {
-		if _, err := s.kv.Get(ctx, tx.b.shard, rowKey); errors.Is(err, kv.ErrNotFound) {
+		if _, err := s.kv.Get(ctx, tx.shard(), rowKey); errors.Is(err, kv.ErrNotFound) {
 			return errNoChange
 		} else if err != nil {
 			return err
@@ -221,7 +221,7 @@ func (s *Service) recordReplicationStatus(ctx context.Context, b *bucket, key st
 		r, row := tx.cur, tx.row
 		if r == nil || r.ID != id {
 			row = rows.VersionKey(tx.b.ID, key, id)
-			below, _, rev, err := s.readVersion(ctx, tx.b, row)
+			below, _, rev, err := s.readVersion(ctx, tx.b, key, row)
 			if err != nil {
 				return err
 			}

@@ -134,14 +134,14 @@ func (s *Service) storePart(ctx context.Context, b *bucket, key string, u *uploa
 	data := p.Encode()
 	row := rows.PartKey(b.ID, key, u.id, number)
 	done := settled
-	err = s.commitIn(ctx, b, func(b *bucket, batch *kv.Batch) error {
+	err = s.commitIn(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
 		done(false) // for the previous attempt, which failed
 		done = settled
 		if _, err := s.findUpload(ctx, b, key, u.id.String()); err != nil {
 			return err
 		}
 		grown := p.Size
-		v, err := s.kv.Get(ctx, b.shard, row)
+		v, err := s.kv.Get(ctx, b.shards.Of(key), row)
 		if err != nil && !errors.Is(err, kv.ErrNotFound) {
 			return err
 		}

@@ -18,7 +18,7 @@ func (s *Service) updateMetadata(ctx context.Context, who *iam.Principal, b *buc
 		row := tx.row
 		if tx.cur == nil || f.ID != tx.cur.ID {
 			row = rows.VersionKey(tx.b.ID, key, f.ID)
-			r, _, rev, err := s.readVersion(ctx, tx.b, row)
+			r, _, rev, err := s.readVersion(ctx, tx.b, key, row)
 			if err != nil {
 				return err
 			}

@@ -40,7 +40,7 @@ func (s *Service) setVersioning(ctx context.Context, who *iam.Principal, name st
 		return errs.New(errs.Conflict, InvalidBucketState, "A replication configuration is present on this bucket, so you cannot change "+
 			"the versioning state. To change the versioning state, first delete the replication configuration.").On(name)
 	}
-	err = s.commitIn(ctx, b, func(b *bucket, batch *kv.Batch) error {
+	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		if b.Lock.Enabled && v != VersioningEnabled {
 			return errs.New(errs.Conflict, InvalidBucketState,
 				"An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.").On(name)

@@ -102,7 +102,7 @@ func (tx *keyTx) deleteOldNullVersion(id rows.VersionID, who *iam.Principal, act
 		return nil
 	}
 	row := rows.VersionKey(tx.b.ID, tx.key, id)
-	r, _, rev, err := tx.s.readVersion(tx.ctx, tx.b, row)
+	r, _, rev, err := tx.s.readVersion(tx.ctx, tx.b, tx.key, row)
 	if err != nil {
 		return err
 	}
@@ -143,7 +143,7 @@ func (tx *keyTx) remove() error {
 // removeNoncurrent permanently deletes a noncurrent version. found is false if it does not exist.
 func (tx *keyTx) removeNoncurrent(id rows.VersionID, check func(r *record) error) (r *record, found bool, err error) {
 	row := rows.VersionKey(tx.b.ID, tx.key, id)
-	r, _, rev, err := tx.s.readVersion(tx.ctx, tx.b, row)
+	r, _, rev, err := tx.s.readVersion(tx.ctx, tx.b, tx.key, row)
 	if err != nil || r == nil {
 		return nil, false, err
 	}
@@ -161,7 +161,7 @@ func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 	if tx.b.Versioning == VersioningOff {
 		return nil, nil, 0, nil
 	}
-	view, err := tx.s.kv.View(tx.ctx, tx.b.shard)
+	view, err := tx.s.kv.View(tx.ctx, tx.shard())
 	if err != nil {
 		return nil, nil, 0, err
 	}
@@ -227,8 +227,8 @@ func (tx *keyTx) enqueueGC(owner rows.VersionID, g rows.Garbage) {
 }
 
 // readVersion reads the row of a noncurrent version. The record is nil if the row does not exist.
-func (s *Service) readVersion(ctx context.Context, b *bucket, row []byte) (*record, []byte, kv.Index, error) {
-	v, err := s.kv.Get(ctx, b.shard, row)
+func (s *Service) readVersion(ctx context.Context, b *bucket, key string, row []byte) (*record, []byte, kv.Index, error) {
+	v, err := s.kv.Get(ctx, b.shards.Of(key), row)
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, nil, 0, nil
 	} else if err != nil {

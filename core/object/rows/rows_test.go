@@ -135,7 +135,7 @@ func FuzzStoredForms(f *testing.F) {
 		_ = Decode(data, &CompletedUpload{})
 		m := &ShardMap{}
 		if Decode(data, m) == nil && m.Validate(16) == nil {
-			if s := m.Of(0, ""); s == kv.Control {
+			if s := m.Bucket(0).Of(""); s == kv.Control {
 				t.Fatal("an index row in the control shard")
 			}
 		}
@@ -202,14 +202,14 @@ func TestShardMapSpreads(t *testing.T) {
 	count := map[kv.Shard]int{}
 	r := rand.New(rand.NewPCG(1, 1))
 	for range 15000 {
-		count[m.Of(BucketID(r.Uint64()), "k")]++
+		count[m.Bucket(BucketID(r.Uint64())).Of("k")]++
 	}
 	for s := kv.Shard(1); s <= 15; s++ {
 		if count[s] < 800 || count[s] > 1200 {
 			t.Errorf("shard %d has %d of 15000 buckets", s, count[s])
 		}
 	}
-	if m.Of(0, "") != 1 || m.Of(^BucketID(0), "") != 15 {
+	if m.Bucket(0).Of("") != 1 || m.Bucket(^BucketID(0)).Of("") != 15 {
 		t.Error("ends of the map")
 	}
 }

@@ -2,6 +2,7 @@ package rows
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"fmt"
 	"math/bits"
@@ -22,19 +23,34 @@ func NewShardMap(shards int) *ShardMap {
 	return m
 }
 
-// Of returns the shard that holds a key of a bucket.
-func (m *ShardMap) Of(b BucketID, key string) kv.Shard {
-	i := sort.Search(len(m.Ranges), func(i int) bool { return m.Ranges[i].after(b, key) }) - 1
-	return kv.Shard(m.Ranges[max(i, 0)].Shard)
+// BucketShards says where the rows of one bucket are. It is the only way from a bucket or a key to a shard, and its methods
+// distinguish the reasons for which a caller needs a shard.
+//
+// Today all rows of a bucket are in one shard, so all methods lead to that shard. Splitting a bucket by key changes this
+// type; DESIGN.md lists the commits that would then span shards.
+type BucketShards struct{ shard kv.Shard }
+
+// Bucket returns the shards of a bucket.
+func (m *ShardMap) Bucket(b BucketID) BucketShards {
+	next := sort.Search(len(m.Ranges), func(i int) bool { return binary.BigEndian.Uint64(m.Ranges[i].From) > uint64(b) })
+	return BucketShards{kv.Shard(m.Ranges[max(next-1, 0)].Shard)}
 }
 
-// after reports whether the range begins after (b, key).
-func (r *ShardRange) after(b BucketID, key string) bool {
-	id := binary.BigEndian.Uint64(r.From)
-	return id > uint64(b) || id == uint64(b) && string(r.From[8:]) > key
+// Of returns the shard with the rows of a key: its versions, bodies, uploads, annotations and outbox rows.
+func (s BucketShards) Of(key string) kv.Shard { return s.shard }
+
+// Home returns the shard with the rows that belong to no key: the bucket state and the counters.
+func (s BucketShards) Home() kv.Shard { return s.shard }
+
+// All returns every shard that may have rows of the bucket.
+func (s BucketShards) All() []kv.Shard { return []kv.Shard{s.shard} }
+
+// View returns a snapshot with all rows of the bucket, for reads that span keys. The caller must close the snapshot.
+func (s BucketShards) View(ctx context.Context, store kv.Store) (kv.View, error) {
+	return store.View(ctx, s.shard)
 }
 
-// Validate checks the invariants that of relies on.
+// Validate checks the invariants that Bucket relies on.
 func (m *ShardMap) Validate(shards int) error {
 	for i, r := range m.Ranges {
 		switch {
