@@ -19,7 +19,7 @@ func (r *request) logAccess() {
 		return
 	}
 	r.logSource()
-	to := r.srv.objects.LoggingOf(r.ctx, r.bucket)
+	to := r.srv.objects.Configs.LoggingOf(r.ctx, r.bucket)
 	if to == nil {
 		return
 	}
@@ -118,7 +118,7 @@ func (r *request) accessRecord(to *object.Logging, operation, key string) []byte
 // logBatch adds a record for each key of a DeleteObjects request. As at Amazon, these records have no request URI, times and
 // client.
 func (r *request) logBatch(keys []s3xml.DeleteObject, outcomes []deletion) {
-	to := r.srv.objects.LoggingOf(r.ctx, r.bucket)
+	to := r.srv.objects.Configs.LoggingOf(r.ctx, r.bucket)
 	if to == nil || r.srv.accessLog == nil {
 		return
 	}
@@ -155,7 +155,7 @@ func (r *request) logSource() {
 	if src == nil {
 		return
 	}
-	to := r.srv.objects.LoggingOf(r.ctx, src.bucket)
+	to := r.srv.objects.Configs.LoggingOf(r.ctx, src.bucket)
 	if to == nil {
 		return
 	}

@@ -211,7 +211,7 @@ func (r *request) aclDocument(acl *object.ACL) *response {
 
 // getBucketACL handles GET /bucket?acl
 func getBucketACL(r *request) (*response, error) {
-	acl, err := r.srv.objects.BucketACL(r.ctx, r.who, r.bucket)
+	acl, err := r.srv.objects.Configs.BucketACL(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -224,7 +224,7 @@ func putBucketACL(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutBucketACL(r.ctx, r.who, r.bucket, &in); err != nil {
+	if err := r.srv.objects.Configs.PutBucketACL(r.ctx, r.who, r.bucket, &in); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

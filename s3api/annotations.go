@@ -26,7 +26,7 @@ func putObjectAnnotation(r *request) (*response, error) {
 		return nil, err
 	}
 	in.Body, in.Size, in.ContentMD5, in.Checksums = up.body, up.size, up.md5, up.checksums
-	res, err := r.srv.objects.PutAnnotation(r.ctx, r.who, in)
+	res, err := r.srv.objects.Annotations.PutAnnotation(r.ctx, r.who, in)
 	if err != nil {
 		return nil, deleteMarkerError(up.explain(err))
 	}
@@ -47,7 +47,7 @@ func getObjectAnnotation(r *request) (*response, error) {
 	if err := r.checkChecksumMode(); err != nil {
 		return nil, err
 	}
-	res, err := r.srv.objects.GetAnnotation(r.ctx, r.who, r.annotationInput())
+	res, err := r.srv.objects.Annotations.GetAnnotation(r.ctx, r.who, r.annotationInput())
 	if err != nil {
 		return nil, deleteMarkerError(err)
 	}
@@ -67,7 +67,7 @@ func getObjectAnnotation(r *request) (*response, error) {
 
 // deleteObjectAnnotation handles DELETE /bucket/key?annotation&annotationName=
 func deleteObjectAnnotation(r *request) (*response, error) {
-	res, err := r.srv.objects.DeleteAnnotation(r.ctx, r.who, r.annotationInput())
+	res, err := r.srv.objects.Annotations.DeleteAnnotation(r.ctx, r.who, r.annotationInput())
 	if err != nil {
 		return nil, deleteMarkerError(err)
 	}
@@ -96,7 +96,7 @@ func listObjectAnnotations(r *request) (*response, error) {
 	if token, ok := r.query.lookup("continuation-token"); ok {
 		in.Token = &token
 	}
-	page, err := r.srv.objects.ListAnnotations(r.ctx, r.who, in)
+	page, err := r.srv.objects.Annotations.ListAnnotations(r.ctx, r.who, in)
 	if err != nil {
 		return nil, deleteMarkerError(err)
 	}

@@ -42,7 +42,7 @@ func TestAnnotationAnswers(t *testing.T) {
 	owner := iam.Principal{AccountID: testAccount, Root: true}
 	f.do("PUT", "/bkt/c", "x", sse+"algorithm: AES256", sse+"key: MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=", sse+"key-MD5: KYvwGXoFFJ42a2u2GDWhwQ==")
 	for i := range object.MaxAnnotations {
-		_, err := f.objects.PutAnnotation(context.Background(), owner, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: fmt.Sprint("n", i), Body: strings.NewReader("x"), Size: 1})
+		_, err := f.objects.Annotations.PutAnnotation(context.Background(), owner, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: fmt.Sprint("n", i), Body: strings.NewReader("x"), Size: 1})
 		must(t, err)
 	}
 	for _, c := range []struct {

@@ -10,7 +10,7 @@ import (
 
 // getBucketRequestPayment handles GET /bucket?requestPayment
 func getBucketRequestPayment(r *request) (*response, error) {
-	payer, err := r.srv.objects.Payer(r.ctx, r.who, r.bucket)
+	payer, err := r.srv.objects.Configs.Payer(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +27,7 @@ func putBucketRequestPayment(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutBucketConfig(r.ctx, r.who, r.bucket, object.ConfigPayment, []byte(n.Text("Payer"))); err != nil {
+	if err := r.srv.objects.Configs.PutBucketConfig(r.ctx, r.who, r.bucket, object.ConfigPayment, []byte(n.Text("Payer"))); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil
@@ -39,7 +39,7 @@ func (r *request) checkPayer() error {
 	if r.bucket == "" || r.op.auth != byRequest {
 		return nil
 	}
-	owner, pays := r.srv.objects.RequesterPays(r.ctx, r.bucket)
+	owner, pays := r.srv.objects.Configs.RequesterPays(r.ctx, r.bucket)
 	if !pays || r.who.AccountID == owner {
 		return nil
 	}
@@ -52,7 +52,7 @@ func (r *request) checkPayer() error {
 
 // getBucketAccelerate handles GET /bucket?accelerate
 func getBucketAccelerate(r *request) (*response, error) {
-	status, err := r.srv.objects.Acceleration(r.ctx, r.who, r.bucket)
+	status, err := r.srv.objects.Configs.Acceleration(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -72,7 +72,7 @@ func putBucketAccelerate(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutAcceleration(r.ctx, r.who, r.bucket, n.Text("Status")); err != nil {
+	if err := r.srv.objects.Configs.PutAcceleration(r.ctx, r.who, r.bucket, n.Text("Status")); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil
@@ -81,7 +81,7 @@ func putBucketAccelerate(r *request) (*response, error) {
 // getObjectTorrent handles GET /bucket/key?torrent. Amazon no longer supports torrents, and does not document the response. This
 // server responds that the object has none.
 func getObjectTorrent(r *request) (*response, error) {
-	if _, err := r.srv.objects.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
+	if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
 		return nil, err
 	}
 	return nil, s3err.New(s3err.NoSuchKey)
@@ -89,7 +89,7 @@ func getObjectTorrent(r *request) (*response, error) {
 
 // directoryBucketsOnly responds to operations on directory buckets, which this server does not have.
 func directoryBucketsOnly(r *request) (*response, error) {
-	if _, err := r.srv.objects.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
+	if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
 		return nil, err
 	}
 	return nil, s3err.New(s3err.MethodNotAllowed)

@@ -4,7 +4,7 @@ import "github.com/aureole-cloud/aureole/s3api/s3xml"
 
 // getBucketAbac handles GET /bucket?abac
 func getBucketAbac(r *request) (*response, error) {
-	on, err := r.srv.objects.ABAC(r.ctx, r.who, r.bucket)
+	on, err := r.srv.objects.Buckets.ABAC(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +25,7 @@ func putBucketAbac(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.SetABAC(r.ctx, r.who, r.bucket, n.Text("Status") == "Enabled"); err != nil {
+	if err := r.srv.objects.Buckets.SetABAC(r.ctx, r.who, r.bucket, n.Text("Status") == "Enabled"); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

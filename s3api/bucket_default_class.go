@@ -4,7 +4,7 @@ import "github.com/aureole-cloud/aureole/s3api/s3xml"
 
 // getBucketDefaultStorageClass handles GET /bucket?default-storage-class
 func getBucketDefaultStorageClass(r *request) (*response, error) {
-	class, err := r.srv.objects.DefaultStorageClass(r.ctx, r.who, r.bucket)
+	class, err := r.srv.objects.Configs.DefaultStorageClass(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -21,7 +21,7 @@ func putBucketDefaultStorageClass(r *request) (*response, error) {
 	if err := r.readXML("DefaultStorageClassConfiguration", r.srv.cfg.Limits.XMLBody, mustDigest, &in); err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutDefaultStorageClass(r.ctx, r.who, r.bucket, in.Class); err != nil {
+	if err := r.srv.objects.Configs.PutDefaultStorageClass(r.ctx, r.who, r.bucket, in.Class); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

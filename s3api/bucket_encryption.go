@@ -8,7 +8,7 @@ import (
 
 // getBucketEncryption handles GET /bucket?encryption
 func getBucketEncryption(r *request) (*response, error) {
-	e, err := r.srv.objects.BucketEncryption(r.ctx, r.who, r.bucket)
+	e, err := r.srv.objects.Configs.BucketEncryption(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func putBucketEncryption(r *request) (*response, error) {
 			}
 		}
 	}
-	if err := r.srv.objects.PutBucketEncryption(r.ctx, r.who, r.bucket, e); err != nil {
+	if err := r.srv.objects.Configs.PutBucketEncryption(r.ctx, r.who, r.bucket, e); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil
@@ -71,7 +71,7 @@ func putBucketEncryption(r *request) (*response, error) {
 
 // deleteBucketEncryption handles DELETE /bucket?encryption
 func deleteBucketEncryption(r *request) (*response, error) {
-	if err := r.srv.objects.PutBucketEncryption(r.ctx, r.who, r.bucket, object.BucketEncryption{}); err != nil {
+	if err := r.srv.objects.Configs.PutBucketEncryption(r.ctx, r.who, r.bucket, object.BucketEncryption{}); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil

@@ -8,7 +8,7 @@ import (
 
 // getBucketLogging handles GET /bucket?logging
 func getBucketLogging(r *request) (*response, error) {
-	l, err := r.srv.objects.LoggingConfig(r.ctx, r.who, r.bucket)
+	l, err := r.srv.objects.Configs.LoggingConfig(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -66,7 +66,7 @@ func putBucketLogging(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutLoggingConfig(r.ctx, r.who, r.bucket, l); err != nil {
+	if err := r.srv.objects.Configs.PutLoggingConfig(r.ctx, r.who, r.bucket, l); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

@@ -20,7 +20,7 @@ func notificationElement() s3xml.Element {
 
 // getBucketNotification handles GET /bucket?notification
 func getBucketNotification(r *request) (*response, error) {
-	n, err := r.srv.objects.Notifications(r.ctx, r.who, r.bucket)
+	n, err := r.srv.objects.Configs.Notifications(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -78,7 +78,7 @@ func putBucketNotification(r *request) (*response, error) {
 		n.Targets = append(n.Targets, t)
 	}
 	unchecked := strings.EqualFold(r.header("x-amz-skip-destination-validation"), "true")
-	if err := r.srv.objects.PutNotifications(r.ctx, r.who, r.bucket, n, unchecked); err != nil {
+	if err := r.srv.objects.Configs.PutNotifications(r.ctx, r.who, r.bucket, n, unchecked); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

@@ -10,7 +10,7 @@ import (
 
 // getBucketPolicy handles GET /bucket?policy
 func getBucketPolicy(r *request) (*response, error) {
-	data, err := r.srv.objects.BucketConfig(r.ctx, r.who, r.bucket, object.ConfigPolicy)
+	data, err := r.srv.objects.Configs.BucketConfig(r.ctx, r.who, r.bucket, object.ConfigPolicy)
 	if err != nil {
 		return nil, err
 	}
@@ -29,7 +29,7 @@ func putBucketPolicy(r *request) (*response, error) {
 	if len(data) == 0 || data[0] != '{' {
 		return nil, s3err.Newf(s3err.MalformedPolicy, "Policies must be valid JSON and the first byte must be '{'")
 	}
-	if err := r.srv.objects.PutBucketConfig(r.ctx, r.who, r.bucket, object.ConfigPolicy, data); err != nil {
+	if err := r.srv.objects.Configs.PutBucketConfig(r.ctx, r.who, r.bucket, object.ConfigPolicy, data); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil
@@ -38,7 +38,7 @@ func putBucketPolicy(r *request) (*response, error) {
 // deleteBucketConfig returns a handler that deletes a configuration of a bucket. It succeeds if there is none.
 func deleteBucketConfig(k object.BucketConfig) handler {
 	return func(r *request) (*response, error) {
-		if err := r.srv.objects.DeleteBucketConfig(r.ctx, r.who, r.bucket, k); err != nil {
+		if err := r.srv.objects.Configs.DeleteBucketConfig(r.ctx, r.who, r.bucket, k); err != nil {
 			return nil, err
 		}
 		return r.noContent(), nil
@@ -47,7 +47,7 @@ func deleteBucketConfig(k object.BucketConfig) handler {
 
 // getBucketPolicyStatus handles GET /bucket?policyStatus
 func getBucketPolicyStatus(r *request) (*response, error) {
-	public, err := r.srv.objects.PolicyIsPublic(r.ctx, r.who, r.bucket)
+	public, err := r.srv.objects.Configs.PolicyIsPublic(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func getBucketPolicyStatus(r *request) (*response, error) {
 
 // getPublicAccessBlock handles GET /bucket?publicAccessBlock
 func getPublicAccessBlock(r *request) (*response, error) {
-	p, err := r.srv.objects.PublicAccess(r.ctx, r.who, r.bucket)
+	p, err := r.srv.objects.Configs.PublicAccess(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func putPublicAccessBlock(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutPublicAccess(r.ctx, r.who, r.bucket, in); err != nil {
+	if err := r.srv.objects.Configs.PutPublicAccess(r.ctx, r.who, r.bucket, in); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

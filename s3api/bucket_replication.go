@@ -27,7 +27,7 @@ func replicationElement() s3xml.Element {
 
 // getBucketReplication handles GET /bucket?replication
 func getBucketReplication(r *request) (*response, error) {
-	c, err := r.srv.objects.Replication(r.ctx, r.who, r.bucket)
+	c, err := r.srv.objects.Configs.Replication(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +56,7 @@ func putBucketReplication(r *request) (*response, error) {
 		c.Rules = append(c.Rules, out)
 	}
 	c.Document = n.Fragment()
-	if err := r.srv.objects.PutReplication(r.ctx, r.who, r.bucket, c); err != nil {
+	if err := r.srv.objects.Configs.PutReplication(r.ctx, r.who, r.bucket, c); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

@@ -21,7 +21,7 @@ func websiteElement() s3xml.Element {
 
 // getBucketWebsite handles GET /bucket?website
 func getBucketWebsite(r *request) (*response, error) {
-	w, err := r.srv.objects.WebsiteConfig(r.ctx, r.who, r.bucket)
+	w, err := r.srv.objects.Configs.WebsiteConfig(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func putBucketWebsite(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutWebsiteConfig(r.ctx, r.who, r.bucket, w); err != nil {
+	if err := r.srv.objects.Configs.PutWebsiteConfig(r.ctx, r.who, r.bucket, w); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

@@ -46,7 +46,7 @@ func completeMultipartUpload(r *request) (*response, error) {
 	}
 	location := r.location()
 	return r.withKeepAlive(func() (*response, error) {
-		res, err := r.srv.objects.CompleteUpload(r.ctx, r.who, in)
+		res, err := r.srv.objects.Uploads.CompleteUpload(r.ctx, r.who, in)
 		if err != nil {
 			return nil, err
 		}

@@ -37,7 +37,7 @@ func (r *request) taggedBucket() (string, error) {
 	if !ok || bucket == "" || strings.Contains(bucket, "/") {
 		return "", s3err.Newf(s3err.InvalidRequest, "The ARN %.256q is not that of a bucket", arn)
 	}
-	owner, err := r.srv.objects.Owner(r.ctx, bucket)
+	owner, err := r.srv.objects.Buckets.Owner(r.ctx, bucket)
 	if err != nil {
 		return "", err
 	}
@@ -53,7 +53,7 @@ func listTagsForResource(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	tags, err := r.srv.objects.ResourceTags(r.ctx, r.who, bucket)
+	tags, err := r.srv.objects.Buckets.ResourceTags(r.ctx, r.who, bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -85,7 +85,7 @@ func tagResource(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.TagResource(r.ctx, r.who, bucket, tags); err != nil {
+	if err := r.srv.objects.Buckets.TagResource(r.ctx, r.who, bucket, tags); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil
@@ -106,7 +106,7 @@ func untagResource(r *request) (*response, error) {
 	if len(names) == 0 || len(names) > tagging.MaxOfBucket {
 		return nil, s3err.Newf(s3err.InvalidRequest, "Between 1 and %d tag keys must be given", tagging.MaxOfBucket)
 	}
-	if err := r.srv.objects.UntagResource(r.ctx, r.who, bucket, names); err != nil {
+	if err := r.srv.objects.Buckets.UntagResource(r.ctx, r.who, bucket, names); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil
@@ -114,7 +114,7 @@ func untagResource(r *request) (*response, error) {
 
 // getAccountAccess handles GET /v20180820/configuration/publicAccessBlock
 func getAccountAccess(r *request) (*response, error) {
-	p, err := r.srv.objects.AccountPublicAccess(r.ctx, r.who, r.header(hdrAccountID))
+	p, err := r.srv.objects.Configs.AccountPublicAccess(r.ctx, r.who, r.header(hdrAccountID))
 	if err != nil {
 		return nil, err
 	}
@@ -129,7 +129,7 @@ func putAccountAccess(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutAccountPublicAccess(r.ctx, r.who, r.header(hdrAccountID), &in); err != nil {
+	if err := r.srv.objects.Configs.PutAccountPublicAccess(r.ctx, r.who, r.header(hdrAccountID), &in); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil
@@ -137,7 +137,7 @@ func putAccountAccess(r *request) (*response, error) {
 
 // deleteAccountAccess handles DELETE /v20180820/configuration/publicAccessBlock
 func deleteAccountAccess(r *request) (*response, error) {
-	if err := r.srv.objects.PutAccountPublicAccess(r.ctx, r.who, r.header(hdrAccountID), nil); err != nil {
+	if err := r.srv.objects.Configs.PutAccountPublicAccess(r.ctx, r.who, r.header(hdrAccountID), nil); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil

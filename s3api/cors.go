@@ -14,7 +14,7 @@ import (
 
 // getBucketCORS handles GET /bucket?cors
 func getBucketCORS(r *request) (*response, error) {
-	rules, err := r.srv.objects.CORS(r.ctx, r.who, r.bucket)
+	rules, err := r.srv.objects.Configs.CORS(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -52,7 +52,7 @@ func putBucketCORS(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutCORS(r.ctx, r.who, r.bucket, rules); err != nil {
+	if err := r.srv.objects.Configs.PutCORS(r.ctx, r.who, r.bucket, rules); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil
@@ -182,7 +182,7 @@ func (r *request) corsFields() []field {
 	if origin == "" || r.bucket == "" || r.op.name == "PreflightBucket" || r.op.name == "PreflightObject" {
 		return nil
 	}
-	rules, err := r.srv.objects.CORSRules(r.ctx, r.bucket)
+	rules, err := r.srv.objects.Configs.CORSRules(r.ctx, r.bucket)
 	if err != nil || len(rules) == 0 {
 		return nil
 	}
@@ -203,7 +203,7 @@ func preflight(r *request) (*response, error) {
 	if origin == "" {
 		return nil, s3err.Newf(s3err.BadRequest, "Insufficient information. Origin request header needed.")
 	}
-	rules, err := r.srv.objects.CORSRules(r.ctx, r.bucket)
+	rules, err := r.srv.objects.Configs.CORSRules(r.ctx, r.bucket)
 	if err != nil && s3err.From(err).Code != s3err.NoSuchBucket {
 		return nil, err
 	}

@@ -47,7 +47,7 @@ func createBucket(r *request) (*response, error) {
 	if err := r.checkNamespace(in.Region); err != nil {
 		return nil, err
 	}
-	if _, err := r.srv.objects.CreateBucket(r.ctx, r.who, in); err != nil {
+	if _, err := r.srv.objects.Buckets.CreateBucket(r.ctx, r.who, in); err != nil {
 		return nil, err
 	}
 	resp := r.ok()
@@ -124,7 +124,7 @@ func validRegion(name string) bool {
 
 // deleteBucket handles DELETE /bucket
 func deleteBucket(r *request) (*response, error) {
-	if err := r.srv.objects.DeleteBucket(r.ctx, r.who, r.bucket); err != nil {
+	if err := r.srv.objects.Buckets.DeleteBucket(r.ctx, r.who, r.bucket); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil
@@ -132,7 +132,7 @@ func deleteBucket(r *request) (*response, error) {
 
 // headBucket handles HEAD /bucket
 func headBucket(r *request) (*response, error) {
-	b, err := r.srv.objects.HeadBucket(r.ctx, r.who, r.bucket)
+	b, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (s *Server) regionOf(b *object.Bucket) string {
 
 // getBucketLocation handles GET /bucket?location. For us-east-1 the location is empty.
 func getBucketLocation(r *request) (*response, error) {
-	b, err := r.srv.objects.HeadBucket(r.ctx, r.who, r.bucket)
+	b, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -180,7 +180,7 @@ func (s *Server) checkExpectedOwner(r *request, bucket, header string) error {
 	if !anyID && (len(want) != 12 || strings.Trim(want, "0123456789") != "") {
 		return s3err.Newf(s3err.InvalidBucketOwner, "The value of the expected bucket owner parameter must be an AWS Account ID... [%s]", want)
 	}
-	owner, err := s.objects.Owner(r.ctx, bucket)
+	owner, err := s.objects.Buckets.Owner(r.ctx, bucket)
 	if err != nil {
 		return err
 	}

@@ -23,7 +23,7 @@ func createMultipartUpload(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	up, err := r.srv.objects.CreateUpload(r.ctx, r.who, &object.CreateUploadInput{
+	up, err := r.srv.objects.Uploads.CreateUpload(r.ctx, r.who, &object.CreateUploadInput{
 		Bucket: r.bucket, Key: r.key,
 		Headers:           r.contentHeaders(),
 		Metadata:          r.userMetadata(),

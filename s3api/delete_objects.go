@@ -20,7 +20,7 @@ func deleteObjects(r *request) (*response, error) {
 	if len(in.Objects) == 0 || len(in.Objects) > object.MaxDeleteKeys {
 		return nil, s3err.New(s3err.MalformedXML)
 	}
-	if _, err := r.srv.objects.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
+	if _, err := r.srv.objects.Buckets.HeadBucket(r.ctx, r.who, r.bucket); err != nil {
 		return nil, err
 	}
 	outcomes := r.deleteEach(in.Objects)

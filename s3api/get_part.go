@@ -29,7 +29,7 @@ func getPart(r *request) (*response, error) {
 	if v := r.header("Range"); v != "" {
 		in.Range = parseRange(v)
 	}
-	res, err := r.srv.objects.GetPart(r.ctx, r.who, in)
+	res, err := r.srv.objects.Uploads.GetPart(r.ctx, r.who, in)
 	if err != nil {
 		return nil, r.readFailure(err)
 	}

@@ -13,7 +13,7 @@ const hdrMinimumSize = "x-amz-transition-default-minimum-object-size"
 
 // getBucketLifecycle handles GET /bucket?lifecycle
 func getBucketLifecycle(r *request) (*response, error) {
-	c, err := r.srv.objects.Lifecycle(r.ctx, r.who, r.bucket)
+	c, err := r.srv.objects.Configs.Lifecycle(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func putBucketLifecycle(r *request) (*response, error) {
 		}
 		c.Rules = append(c.Rules, rule)
 	}
-	if err := r.srv.objects.PutLifecycle(r.ctx, r.who, r.bucket, c); err != nil {
+	if err := r.srv.objects.Configs.PutLifecycle(r.ctx, r.who, r.bucket, c); err != nil {
 		return nil, err
 	}
 	resp := r.ok()

@@ -5,7 +5,7 @@ import "github.com/aureole-cloud/aureole/core/object"
 // logLifecycle adds a record for an action of a lifecycle rule to the log of its bucket. There was no request, so the
 // requester is AmazonS3, and of the fields about the request there is only the ID.
 func (s *Server) logLifecycle(a object.LifecycleAct) {
-	to := s.objects.LoggingOf(s.ctx, a.Bucket)
+	to := s.objects.Configs.LoggingOf(s.ctx, a.Bucket)
 	if to == nil {
 		return
 	}

@@ -33,7 +33,7 @@ func listBuckets(r *request) (*response, error) {
 		}
 		in.After = after
 	}
-	page, err := r.srv.objects.ListBuckets(r.ctx, r.who, in)
+	page, err := r.srv.objects.Buckets.ListBuckets(r.ctx, r.who, in)
 	if err != nil {
 		return nil, err
 	}

@@ -153,7 +153,7 @@ func putConfigEntry(c configList) handler {
 		if err := c.check(r, n); err != nil {
 			return nil, err
 		}
-		if err := r.srv.objects.PutConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id"), n.Fragment()); err != nil {
+		if err := r.srv.objects.Configs.PutConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id"), n.Fragment()); err != nil {
 			return nil, err
 		}
 		return r.noContent(), nil
@@ -162,7 +162,7 @@ func putConfigEntry(c configList) handler {
 
 func getConfigEntry(c configList) handler {
 	return func(r *request) (*response, error) {
-		data, err := r.srv.objects.ConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id"))
+		data, err := r.srv.objects.Configs.ConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id"))
 		if err != nil {
 			return nil, err
 		}
@@ -183,7 +183,7 @@ func listConfigEntries(c configList) handler {
 				return nil, s3err.Argument("continuation-token", token, "The continuation token provided is incorrect")
 			}
 		}
-		page, err := r.srv.objects.ListConfigEntries(r.ctx, r.who, r.bucket, c.kind, after)
+		page, err := r.srv.objects.Configs.ListConfigEntries(r.ctx, r.who, r.bucket, c.kind, after)
 		if err != nil {
 			return nil, err
 		}
@@ -206,7 +206,7 @@ func listConfigEntries(c configList) handler {
 
 func deleteConfigEntry(c configList) handler {
 	return func(r *request) (*response, error) {
-		if err := r.srv.objects.DeleteConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id")); err != nil {
+		if err := r.srv.objects.Configs.DeleteConfigEntry(r.ctx, r.who, r.bucket, c.kind, r.query.get("id")); err != nil {
 			return nil, err
 		}
 		return r.noContent(), nil

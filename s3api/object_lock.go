@@ -117,7 +117,7 @@ func (r *request) bypassGovernance() bool {
 
 // getObjectLockConfiguration handles GET /bucket?object-lock
 func getObjectLockConfiguration(r *request) (*response, error) {
-	c, err := r.srv.objects.LockConfig(r.ctx, r.who, r.bucket)
+	c, err := r.srv.objects.Configs.LockConfig(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func putObjectLockConfiguration(r *request) (*response, error) {
 			c.Years = int(*d.Years)
 		}
 	}
-	if err := r.srv.objects.PutLockConfig(r.ctx, r.who, r.bucket, c); err != nil {
+	if err := r.srv.objects.Configs.PutLockConfig(r.ctx, r.who, r.bucket, c); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

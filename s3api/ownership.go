@@ -8,7 +8,7 @@ import (
 
 // getOwnershipControls handles GET /bucket?ownershipControls
 func getOwnershipControls(r *request) (*response, error) {
-	o, err := r.srv.objects.Ownership(r.ctx, r.who, r.bucket)
+	o, err := r.srv.objects.Configs.Ownership(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -34,7 +34,7 @@ func putOwnershipControls(r *request) (*response, error) {
 	if !ok {
 		return nil, s3err.New(s3err.MalformedXML)
 	}
-	if err := r.srv.objects.PutOwnership(r.ctx, r.who, r.bucket, o); err != nil {
+	if err := r.srv.objects.Configs.PutOwnership(r.ctx, r.who, r.bucket, o); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil
@@ -42,7 +42,7 @@ func putOwnershipControls(r *request) (*response, error) {
 
 // deleteOwnershipControls handles DELETE /bucket?ownershipControls
 func deleteOwnershipControls(r *request) (*response, error) {
-	if err := r.srv.objects.PutOwnership(r.ctx, r.who, r.bucket, object.OwnershipUnset); err != nil {
+	if err := r.srv.objects.Configs.PutOwnership(r.ctx, r.who, r.bucket, object.OwnershipUnset); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil

@@ -175,7 +175,9 @@ func TestTagsOfBucketsDecideLater(t *testing.T) {
 	_, err := c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: aws.String("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
 		LoggingEnabled: &types.LoggingEnabled{TargetBucket: aws.String("logs"), TargetPrefix: aws.String("")}}})
 	must(t, err)
-	deliver := func() error { return f.objects.DeliverLog(ctx, f.objects.LoggingOf(ctx, "src"), "log", []byte("x")) }
+	deliver := func() error {
+		return f.objects.DeliverLog(ctx, f.objects.Configs.LoggingOf(ctx, "src"), "log", []byte("x"))
+	}
 	if err := deliver(); errs.KindOf(err) != errs.Denied {
 		t.Errorf("a log for a bucket without the tag: %v", err)
 	}

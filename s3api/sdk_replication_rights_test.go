@@ -55,7 +55,7 @@ func (f *fixture) replicateAs(user, src, dst string) {
 	who := all[slices.IndexFunc(all, func(p iam.Principal) bool { return p.UserName == user })]
 	ref, err := json.Marshal(who.Ref())
 	must(f.t, err)
-	must(f.t, f.objects.PutBucketConfig(f.t.Context(), who, src, object.ConfigReplication, fmt.Appendf(nil,
+	must(f.t, f.objects.Configs.PutBucketConfig(f.t.Context(), who, src, object.ConfigReplication, fmt.Appendf(nil,
 		`{"Role":"arn:aws:iam::123456789012:role/replication","RequestedBy":%s,`+
 			`"Rules":[{"ID":"1","Enabled":true,"Priority":1,"Filter":{},"Bucket":"arn:aws:s3:::%s","Markers":true}]}`, ref, dst)))
 }
@@ -174,7 +174,7 @@ func TestReplicationWithoutAuthor(t *testing.T) {
 	f.versioned("src")
 	f.versioned("dst")
 	_, root := f.iam.Root()
-	must(t, f.objects.PutBucketConfig(ctx, root.Principal, "src", object.ConfigReplication, []byte(
+	must(t, f.objects.Configs.PutBucketConfig(ctx, root.Principal, "src", object.ConfigReplication, []byte(
 		`{"Role":"arn:aws:iam::123456789012:role/r","Rules":[{"ID":"1","Enabled":true,"Priority":1,"Filter":{},"Bucket":"arn:aws:s3:::dst","Markers":false}]}`)))
 	for i, step := range []struct {
 		what, user, statements string

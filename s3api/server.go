@@ -258,7 +258,7 @@ func (s *Server) orNoUpload(r *request, err error) error {
 	if !errors.As(err, &e) || e.Code != s3err.InvalidArgument && (e.Code != s3err.MalformedXML || s.cfg.Dialect.EmptyCompletionMalformed) {
 		return err
 	}
-	_, none := s.objects.ListParts(r.ctx, r.who, &object.ListPartsInput{Bucket: r.bucket, Key: r.key, UploadID: r.query.get("uploadId"), Max: 1})
+	_, none := s.objects.Uploads.ListParts(r.ctx, r.who, &object.ListPartsInput{Bucket: r.bucket, Key: r.key, UploadID: r.query.get("uploadId"), Max: 1})
 	if errs.ReasonOf(none) == object.NoSuchUpload {
 		return none
 	}
@@ -272,7 +272,7 @@ func (s *Server) orNoBucket(r *request, err error) error {
 	if !errors.As(err, &e) || r.bucket == "" || r.op.name == "CreateBucket" {
 		return err // the error is from package object, which has checked the bucket
 	}
-	if _, none := s.objects.Owner(r.ctx, r.bucket); none != nil {
+	if _, none := s.objects.Buckets.Owner(r.ctx, r.bucket); none != nil {
 		return none
 	}
 	return err

@@ -92,7 +92,7 @@ func deleteObjectTagging(r *request) (*response, error) {
 
 // getBucketTagging handles GET /bucket?tagging
 func getBucketTagging(r *request) (*response, error) {
-	tags, err := r.srv.objects.BucketTagging(r.ctx, r.who, r.bucket)
+	tags, err := r.srv.objects.Buckets.BucketTagging(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func putBucketTagging(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := r.srv.objects.PutBucketTagging(r.ctx, r.who, r.bucket, tags); err != nil {
+	if err := r.srv.objects.Buckets.PutBucketTagging(r.ctx, r.who, r.bucket, tags); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil
@@ -115,7 +115,7 @@ func putBucketTagging(r *request) (*response, error) {
 
 // deleteBucketTagging handles DELETE /bucket?tagging
 func deleteBucketTagging(r *request) (*response, error) {
-	if err := r.srv.objects.DeleteBucketTagging(r.ctx, r.who, r.bucket); err != nil {
+	if err := r.srv.objects.Buckets.DeleteBucketTagging(r.ctx, r.who, r.bucket); err != nil {
 		return nil, err
 	}
 	return r.noContent(), nil

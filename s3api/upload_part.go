@@ -20,7 +20,7 @@ func uploadPart(r *request) (*response, error) {
 	if err != nil {
 		return nil, err
 	}
-	res, err := r.srv.objects.UploadPart(r.ctx, r.who, &object.PartInput{
+	res, err := r.srv.objects.Uploads.UploadPart(r.ctx, r.who, &object.PartInput{
 		Bucket: r.bucket, Key: r.key, UploadID: r.query.get("uploadId"), PartNumber: n,
 		Body: up.body, Size: up.size, ContentMD5: up.md5, Checksums: up.checksums,
 		Customer: key,
@@ -59,7 +59,7 @@ func uploadPartCopy(r *request) (*response, error) {
 		}
 	}
 	return r.withKeepAlive(func() (*response, error) {
-		res, err := r.srv.objects.UploadPartCopy(r.ctx, r.who, in)
+		res, err := r.srv.objects.Uploads.UploadPartCopy(r.ctx, r.who, in)
 		if err != nil {
 			e := s3err.From(sourceFailure(err, in))
 			if errs.ReasonOf(err) == object.InvalidRange && errs.KindOf(err) == errs.Invalid {

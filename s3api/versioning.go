@@ -11,7 +11,7 @@ import (
 
 // getBucketVersioning handles GET /bucket?versioning. For a bucket that was never versioned, the document is empty.
 func getBucketVersioning(r *request) (*response, error) {
-	v, err := r.srv.objects.BucketVersioning(r.ctx, r.who, r.bucket)
+	v, err := r.srv.objects.Configs.BucketVersioning(r.ctx, r.who, r.bucket)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func putBucketVersioning(r *request) (*response, error) {
 	default:
 		return nil, s3err.New(s3err.MalformedXML)
 	}
-	if err := r.srv.objects.SetVersioning(r.ctx, r.who, r.bucket, state); err != nil {
+	if err := r.srv.objects.Configs.SetVersioning(r.ctx, r.who, r.bucket, state); err != nil {
 		return nil, err
 	}
 	return r.ok(), nil

@@ -63,7 +63,7 @@ func (r *request) serveWebsite() (*response, error) {
 	if r.method != http.MethodGet && r.method != http.MethodHead {
 		return r.errorPage(s3err.New(s3err.MethodNotAllowed).With("Method", r.method).With("ResourceType", "OBJECT"), nil), nil
 	}
-	w, err := r.srv.objects.WebsiteOf(r.ctx, r.bucket)
+	w, err := r.srv.objects.Configs.WebsiteOf(r.ctx, r.bucket)
 	if err != nil {
 		return r.errorPage(r.explain(err), nil), nil
 	}
@@ -80,7 +80,7 @@ func (r *request) serveWebsite() (*response, error) {
 	if !validKeyText(key) {
 		return r.errorPage(s3err.New(s3err.InvalidURI).With("URI", strings.ToValidUTF8(r.rawPath, "\uFFFD")), nil), nil
 	}
-	if owner, pays := r.srv.objects.RequesterPays(r.ctx, r.bucket); pays && owner != "" {
+	if owner, pays := r.srv.objects.Configs.RequesterPays(r.ctx, r.bucket); pays && owner != "" {
 		return r.websiteError(w, key, s3err.New(s3err.AccessDenied)), nil
 	}
 	resp, err := r.page(key, true)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 )
 
 // AllAccounts as the only element of Target.Accounts lets every account use the target, also accounts that are created
@@ -53,7 +53,7 @@ func (t *Target) keyOf(account, key string) (string, error) {
 		return account + "/" + key, nil
 	}
 	if first, _, below := strings.Cut(key, "/"); below && iam.CheckAccountID(first) == nil && !t.alone(account) {
-		return "", fmt.Errorf("%w: replicas of the account %s lie below that key", object.ErrRefused, first)
+		return "", fmt.Errorf("%w: replicas of the account %s lie below that key", replication.ErrRefused, first)
 	}
 	return key, nil
 }

@@ -18,6 +18,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
@@ -27,7 +28,7 @@ type Replicator struct {
 	transport *http.Transport
 }
 
-var _ object.Replicator = (*Replicator)(nil)
+var _ replication.Replicator = (*Replicator)(nil)
 
 // NewReplicator returns a Replicator for the targets of kind S3.
 func NewReplicator(targets *Targets) *Replicator {
@@ -41,7 +42,7 @@ func NewReplicator(targets *Targets) *Replicator {
 func (r *Replicator) Close() { r.transport.CloseIdleConnections() }
 
 // Knows reports whether the account may use a target of kind S3 with that name.
-func (r *Replicator) Knows(ctx context.Context, to object.RemoteBucket) (bool, error) {
+func (r *Replicator) Knows(ctx context.Context, to replication.RemoteBucket) (bool, error) {
 	t, err := r.targets.of(ctx, to.Account, to.Name)
 	if errs.KindOf(err) == errs.NotFound {
 		return false, nil
@@ -56,7 +57,7 @@ type place struct {
 }
 
 // place returns the location of the replica of key. It fails if the account may not use the target.
-func (r *Replicator) place(ctx context.Context, to object.RemoteBucket, key string) (place, error) {
+func (r *Replicator) place(ctx context.Context, to replication.RemoteBucket, key string) (place, error) {
 	t, err := r.targets.of(ctx, to.Account, to.Name)
 	if err != nil {
 		return place{}, err
@@ -90,29 +91,26 @@ const partSize = 64 << 20
 const abortTime = 30 * time.Second
 
 // PutReplica uploads an object with its metadata and tags.
-func (r *Replicator) PutReplica(ctx context.Context, to object.RemoteBucket, o *object.Replica) error {
+func (r *Replicator) PutReplica(ctx context.Context, to replication.RemoteBucket, o *replication.Replica) error {
 	at, err := r.place(ctx, to, o.Key)
 	if err != nil {
 		return err
 	}
 	options := minio.PutObjectOptions{
-		UserMetadata: map[string]string{}, UserTags: map[string]string{}, ContentType: o.Headers.ContentType, ContentEncoding: o.Headers.ContentEncoding,
+		UserMetadata: o.Metadata, UserTags: map[string]string{}, ContentType: o.Headers.ContentType, ContentEncoding: o.Headers.ContentEncoding,
 		ContentDisposition: o.Headers.ContentDisposition, ContentLanguage: o.Headers.ContentLanguage, CacheControl: o.Headers.CacheControl,
 		WebsiteRedirectLocation: o.Headers.WebsiteRedirect, StorageClass: o.StorageClass, DisableContentSha256: false, NumThreads: 1,
 	}
 	if t, err := http.ParseTime(o.Headers.Expires); err == nil {
 		options.Expires = t
 	}
-	switch o.Encryption.Method {
-	case object.EncryptKMS:
+	switch {
+	case o.Encryption.DualLayer:
+		return fmt.Errorf("%w: DSSE-KMS is not supported for other stores", replication.ErrRefused)
+	case o.Encryption.KMS:
 		if options.ServerSideEncryption, err = encrypt.NewSSEKMS(o.Encryption.KeyID, nil); err != nil {
-			return fmt.Errorf("%w: %w", object.ErrRefused, err)
+			return fmt.Errorf("%w: %w", replication.ErrRefused, err)
 		}
-	case object.EncryptKMSTwice:
-		return fmt.Errorf("%w: in two layers nothing can be encrypted elsewhere", object.ErrRefused)
-	}
-	for _, m := range o.Metadata {
-		options.UserMetadata[m.Name] = m.Value
 	}
 	for _, t := range o.Tags {
 		options.UserTags[t.Key] = t.Value
@@ -129,7 +127,7 @@ func (r *Replicator) PutReplica(ctx context.Context, to object.RemoteBucket, o *
 
 // putParts uploads an object with the part sizes of the original. So the replica has the ETag of the original, unless one
 // of the two is encrypted with a KMS key.
-func putParts(ctx context.Context, at place, o *object.Replica, options minio.PutObjectOptions) (err error) {
+func putParts(ctx context.Context, at place, o *replication.Replica, options minio.PutObjectOptions) (err error) {
 	c := minio.Core{Client: at.Client}
 	id, err := c.NewMultipartUpload(ctx, at.bucket, at.key, options)
 	if err != nil {
@@ -155,7 +153,7 @@ func putParts(ctx context.Context, at place, o *object.Replica, options minio.Pu
 }
 
 // TagReplica replaces the tags of a replica.
-func (r *Replicator) TagReplica(ctx context.Context, to object.RemoteBucket, key string, list []tagging.Tag) error {
+func (r *Replicator) TagReplica(ctx context.Context, to replication.RemoteBucket, key string, list []tagging.Tag) error {
 	at, err := r.place(ctx, to, key)
 	if err != nil {
 		return err
@@ -169,7 +167,7 @@ func (r *Replicator) TagReplica(ctx context.Context, to object.RemoteBucket, key
 	}
 	t, err := tags.NewTags(set, true)
 	if err != nil {
-		return fmt.Errorf("%w: %w", object.ErrRefused, err)
+		return fmt.Errorf("%w: %w", replication.ErrRefused, err)
 	}
 	return refusal(at.PutObjectTagging(ctx, at.bucket, at.key, t, minio.PutObjectTaggingOptions{}))
 }
@@ -177,7 +175,7 @@ func (r *Replicator) TagReplica(ctx context.Context, to object.RemoteBucket, key
 // AnnotateReplica stores an annotation of a replica. A server that does not support annotations would treat the request as
 // a PutObject and replace the object with the payload. So AnnotateReplica first lists annotations, to see whether the
 // server supports them.
-func (r *Replicator) AnnotateReplica(ctx context.Context, to object.RemoteBucket, key, annotation string, payload object.Body, size int64) error {
+func (r *Replicator) AnnotateReplica(ctx context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64) error {
 	at, err := r.place(ctx, to, key)
 	if err != nil {
 		return err
@@ -207,7 +205,7 @@ func (r *Replicator) AnnotateReplica(ctx context.Context, to object.RemoteBucket
 	case resp.StatusCode != http.StatusOK:
 		return annotationRefusal(resp.StatusCode, start)
 	case resp.Header.Get("ETag") != "" || !bytes.Contains(start, []byte("<ListObjectAnnotationsOutput")):
-		return fmt.Errorf("%w: %s has no annotations", object.ErrRefused, to.Name)
+		return fmt.Errorf("%w: %s has no annotations", replication.ErrRefused, to.Name)
 	}
 	if resp, err = send(http.MethodPut, url.Values{"annotationName": {annotation}}, payload, size); err != nil {
 		return err
@@ -223,13 +221,13 @@ func (r *Replicator) AnnotateReplica(ctx context.Context, to object.RemoteBucket
 // annotationRefusal returns the error for a response to a request about annotations.
 func annotationRefusal(status int, body []byte) error {
 	if status == http.StatusNotImplemented {
-		return fmt.Errorf("%w: %s", object.ErrRefused, body)
+		return fmt.Errorf("%w: %s", replication.ErrRefused, body)
 	}
 	return refusal(minio.ErrorResponse{StatusCode: status, Code: http.StatusText(status), Message: string(body)})
 }
 
 // DeleteReplica deletes a replica. If the bucket has versioning, this makes a delete marker.
-func (r *Replicator) DeleteReplica(ctx context.Context, to object.RemoteBucket, key string) error {
+func (r *Replicator) DeleteReplica(ctx context.Context, to replication.RemoteBucket, key string) error {
 	at, err := r.place(ctx, to, key)
 	if err != nil {
 		return err
@@ -237,7 +235,7 @@ func (r *Replicator) DeleteReplica(ctx context.Context, to object.RemoteBucket, 
 	return refusal(at.RemoveObject(ctx, at.bucket, at.key, minio.RemoveObjectOptions{}))
 }
 
-// refusal wraps object.ErrRefused around errors that another try would not resolve, and returns other errors unchanged.
+// refusal wraps replication.ErrRefused around errors that another try would not resolve, and returns other errors unchanged.
 func refusal(err error) error {
 	if err == nil {
 		return nil
@@ -248,7 +246,7 @@ func refusal(err error) error {
 		case s == http.StatusRequestTimeout, s == http.StatusConflict, s == http.StatusTooManyRequests, strings.Contains(answer.Code, "Timeout"),
 			answer.Code == "SlowDown", answer.Code == "RequestTimeTooSkewed":
 		case s >= 400 && s < 500:
-			return fmt.Errorf("%w: %s: %s", object.ErrRefused, answer.Code, answer.Message)
+			return fmt.Errorf("%w: %s: %s", replication.ErrRefused, answer.Code, answer.Message)
 		}
 	}
 	return err

@@ -34,17 +34,8 @@ func readAccountAccess(view kv.View, account string) (bucketconfig.PublicAccessB
 	return parseJSON[bucketconfig.PublicAccessBlock](v.Data)
 }
 
-func (s *Service) accountAccess(ctx context.Context, account string) (bucketconfig.PublicAccessBlock, error) {
-	view, err := s.kv.View(ctx, kv.Control)
-	if err != nil {
-		return bucketconfig.PublicAccessBlock{}, err
-	}
-	defer view.Close()
-	return readAccountAccess(view, account)
-}
-
 // AccountPublicAccess returns the public access block of an account.
-func (s *Service) AccountPublicAccess(ctx context.Context, who iam.Principal, account string) (bucketconfig.PublicAccessBlock, error) {
+func (s *ConfigService) AccountPublicAccess(ctx context.Context, who iam.Principal, account string) (bucketconfig.PublicAccessBlock, error) {
 	err := s.ofAccount(ctx, &who, actGetAccountAccess, account)
 	var v kv.Value
 	if err == nil {
@@ -61,11 +52,11 @@ func (s *Service) AccountPublicAccess(ctx context.Context, who iam.Principal, ac
 
 // PutAccountPublicAccess replaces the public access block of an account. With a nil p it deletes the block; it is no error
 // if there is none.
-func (s *Service) PutAccountPublicAccess(ctx context.Context, who iam.Principal, account string, p *bucketconfig.PublicAccessBlock) error {
+func (s *ConfigService) PutAccountPublicAccess(ctx context.Context, who iam.Principal, account string, p *bucketconfig.PublicAccessBlock) error {
 	return failed("object.PutAccountPublicAccess", account, s.putAccountAccess(ctx, &who, account, p))
 }
 
-func (s *Service) putAccountAccess(ctx context.Context, who *iam.Principal, account string, p *bucketconfig.PublicAccessBlock) error {
+func (s *ConfigService) putAccountAccess(ctx context.Context, who *iam.Principal, account string, p *bucketconfig.PublicAccessBlock) error {
 	if err := s.ofAccount(ctx, who, actPutAccountAccess, account); err != nil {
 		return err
 	}
@@ -80,14 +71,14 @@ func (s *Service) putAccountAccess(ctx context.Context, who *iam.Principal, acco
 		batch.Put(accountAccessKey(account), data)
 	}
 	_, err := s.kv.Commit(ctx, kv.Control, &batch)
-	s.buckets.clear()
+	s.catalog.cache.clear()
 	return err
 }
 
 // ofAccount checks that the principal may do action to an account. Only principals of the account itself ever may.
-func (s *Service) ofAccount(ctx context.Context, who *iam.Principal, action, account string) error {
+func (s *ConfigService) ofAccount(ctx context.Context, who *iam.Principal, action, account string) error {
 	if who.Anonymous || who.AccountID != account {
 		return errs.New(errs.Denied, iam.AccessDenied, "Access Denied")
 	}
-	return s.cfg.IAM.Authorize(ctx, iam.Request{Principal: *who, Action: action, Resource: "*", ResourceAccount: account})
+	return s.iam.Authorize(ctx, iam.Request{Principal: *who, Action: action, Resource: "*", ResourceAccount: account})
 }

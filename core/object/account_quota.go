@@ -1,7 +1,6 @@
 package object
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"sync"
@@ -11,7 +10,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
-	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -48,8 +46,9 @@ func (q *accountQuotas) changed() {
 	q.any.Store(true) // until they have been read
 }
 
-// limit returns the quota of an account and its cached usage.
-func (q *accountQuotas) limit(ctx context.Context, s *Service, account string) (Quota, *accountUse, error) {
+// accountLimit returns the quota of an account and its cached usage.
+func (s *QuotaService) accountLimit(ctx context.Context, account string) (Quota, *accountUse, error) {
+	q := &s.accounts
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.limits == nil {
@@ -75,13 +74,13 @@ func (q *accountQuotas) limit(ctx context.Context, s *Service, account string) (
 	return l, u, nil
 }
 
-// reserve counts growth against the quota of an account before it is committed. The caller must call done with the outcome
+// reserveInAccount counts growth against the quota of an account before it is committed. The caller must call done with the outcome
 // of the commit.
-func (q *accountQuotas) reserve(ctx context.Context, s *Service, account string, g growth) (done func(ok bool), err error) {
-	if !q.any.Load() {
+func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g growth) (done func(ok bool), err error) {
+	if !s.accounts.any.Load() {
 		return settled, nil
 	}
-	l, u, err := q.limit(ctx, s, account)
+	l, u, err := s.accountLimit(ctx, account)
 	if err != nil || u == nil {
 		return settled, err
 	}
@@ -123,14 +122,14 @@ func (q *accountQuotas) reserve(ctx context.Context, s *Service, account string,
 }
 
 // accountUse returns the sum of what the buckets of an account hold.
-func (s *Service) accountUse(ctx context.Context, account string) (Quota, error) {
-	names, err := s.bucketNames(ctx, rows.AccountPrefix(account))
+func (s *QuotaService) accountUse(ctx context.Context, account string) (Quota, error) {
+	names, err := s.catalog.bucketNames(ctx, rows.AccountPrefix(account))
 	if err != nil {
 		return Quota{}, err
 	}
 	var sum Quota
 	for _, name := range names {
-		b, err := s.bucket(ctx, name)
+		b, err := s.catalog.bucket(ctx, name)
 		if errs.KindOf(err) == errs.NotFound {
 			continue // the bucket is being created or deleted, and is empty
 		} else if err != nil {
@@ -146,32 +145,9 @@ func (s *Service) accountUse(ctx context.Context, account string) (Quota, error)
 	return sum, nil
 }
 
-// bucketNames returns the bucket names at the end of the rows of the control shard that begin with prefix.
-func (s *Service) bucketNames(ctx context.Context, prefix []byte) ([]string, error) {
-	var names []string
-	err := s.scanControl(ctx, prefix, func(rest string, _ []byte) error {
-		names = append(names, rest)
-		return nil
-	})
-	return names, err
-}
-
-func (s *Service) scanControl(ctx context.Context, prefix []byte, fn func(rest string, value []byte) error) error {
-	view, err := s.kv.View(ctx, kv.Control)
-	if err != nil {
-		return err
-	}
-	defer view.Close()
-	it := view.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})
-	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		err = fn(string(it.Key()[len(prefix):]), bytes.Clone(it.Value()))
-	}
-	return errors.Join(err, it.Close())
-}
-
-func (s *Service) readAccountQuotas(ctx context.Context) (map[string]Quota, error) {
+func (s *QuotaService) readAccountQuotas(ctx context.Context) (map[string]Quota, error) {
 	limits := map[string]Quota{}
-	err := s.scanControl(ctx, []byte(rows.CtlQuota), func(account string, value []byte) error {
+	err := s.catalog.scanControl(ctx, []byte(rows.CtlQuota), func(account string, value []byte) error {
 		if iam.CheckAccountID(account) != nil {
 			return nil // the row of a configuration with an ID, which older stores keep below the same prefix
 		}
@@ -186,11 +162,11 @@ func (s *Service) readAccountQuotas(ctx context.Context) (map[string]Quota, erro
 }
 
 // SetAccountQuota limits what all buckets of an account hold together. It is for operators and does not authorize.
-func (s *Service) SetAccountQuota(ctx context.Context, account string, q Quota) error {
+func (s *QuotaService) SetAccountQuota(ctx context.Context, account string, q Quota) error {
 	return failed("object.SetAccountQuota", account, s.setAccountQuota(ctx, account, q))
 }
 
-func (s *Service) setAccountQuota(ctx context.Context, account string, q Quota) error {
+func (s *QuotaService) setAccountQuota(ctx context.Context, account string, q Quota) error {
 	if err := errors.Join(q.validate(), iam.CheckAccountID(account)); err != nil {
 		return err
 	}
@@ -201,12 +177,12 @@ func (s *Service) setAccountQuota(ctx context.Context, account string, q Quota) 
 		batch.Put(accountQuotaKey(account), rows.Encode((*rows.Quota)(&q)))
 	}
 	_, err := s.kv.Commit(ctx, kv.Control, &batch)
-	s.quotas.changed()
+	s.accounts.changed()
 	return err
 }
 
 // AccountQuota returns the quota of an account and what its buckets hold.
-func (s *Service) AccountQuota(ctx context.Context, account string) (QuotaUse, error) {
+func (s *QuotaService) AccountQuota(ctx context.Context, account string) (QuotaUse, error) {
 	limits, err := s.readAccountQuotas(ctx)
 	var used Quota
 	if err == nil {

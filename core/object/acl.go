@@ -165,9 +165,9 @@ func decodeGrants(data []byte) (grantList, error) {
 }
 
 // toACL returns the list in the form that callers read.
-func (s *Service) toACL(ctx context.Context, l grantList, owner Owner) ACL {
+func (az *authorizer) toACL(ctx context.Context, l grantList, owner Owner) ACL {
 	acl := ACL{Owner: owner}
-	if l = l.explicit(owner); s.cfg.Dialect.GrantsByGrantee {
+	if l = l.explicit(owner); az.dialect.GrantsByGrantee {
 		l = l.byGrantee()
 	}
 	for _, g := range l {
@@ -178,7 +178,7 @@ func (s *Service) toACL(ctx context.Context, l grantList, owner Owner) ACL {
 			case g.CanonicalID == awsExec:
 				g.DisplayName = "za-team"
 			default:
-				if a, err := s.cfg.IAM.AccountByCanonicalID(ctx, g.CanonicalID); err == nil {
+				if a, err := az.iam.AccountByCanonicalID(ctx, g.CanonicalID); err == nil {
 					g.DisplayName = a.DisplayName
 				}
 			}
@@ -254,14 +254,14 @@ func (l grantList) allows(who *iam.Principal, want Permission, owner string, ign
 }
 
 // grants returns the list that a request asks for, for a resource of owner in a bucket of bucketOwner.
-func (s *Service) grants(ctx context.Context, in *ACLInput, owner, bucketOwner Owner) (grantList, error) {
+func (az *authorizer) grants(ctx context.Context, in *ACLInput, owner, bucketOwner Owner) (grantList, error) {
 	if !in.Given {
 		return canned(in.Canned, owner, bucketOwner)
 	}
 	if in.Owner != "" && in.Owner != owner.CanonicalID {
 		return nil, errs.New(errs.Denied, iam.AccessDenied, "Access Denied")
 	}
-	if err := s.checkGrants(ctx, in); err != nil {
+	if err := az.checkGrants(ctx, in); err != nil {
 		return nil, err
 	}
 	l := make(grantList, 0, len(in.Grants))
@@ -277,12 +277,12 @@ func (s *Service) grants(ctx context.Context, in *ACLInput, owner, bucketOwner O
 
 // checkGrants refuses grants that no list can have, and an owner that does not exist. Amazon does this before it checks
 // whether access control lists are enabled.
-func (s *Service) checkGrants(ctx context.Context, in *ACLInput) error {
+func (az *authorizer) checkGrants(ctx context.Context, in *ACLInput) error {
 	if len(in.Grants) > MaxGrants {
 		return errs.New(errs.Invalid, MalformedACL, "An access control list has at most %d grants", MaxGrants)
 	}
 	if in.Owner != "" {
-		if _, err := s.cfg.IAM.AccountByCanonicalID(ctx, in.Owner); err != nil {
+		if _, err := az.iam.AccountByCanonicalID(ctx, in.Owner); err != nil {
 			return badGrantee(in, in.Owner)
 		}
 	}
@@ -294,7 +294,7 @@ func (s *Service) checkGrants(ctx context.Context, in *ACLInput) error {
 		if g.Group != NoGroup || g.CanonicalID == awsExec || g.CanonicalID == iam.AnonymousCanonicalID {
 			continue
 		}
-		if _, err := s.cfg.IAM.AccountByCanonicalID(ctx, g.CanonicalID); err != nil {
+		if _, err := az.iam.AccountByCanonicalID(ctx, g.CanonicalID); err != nil {
 			return badGrantee(in, g.CanonicalID)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 )
 
@@ -26,7 +27,7 @@ func aclRuleOf(action string) aclRule {
 		return aclRule{permission: PermReadACP}
 	case actPutBucketACL:
 		return aclRule{permission: PermWriteACP}
-	case actGetObject, actGetObjectVersion, actReadReplicated:
+	case actGetObject, actGetObjectVersion, replication.ActionReadVersion:
 		return aclRule{PermRead, true}
 	case actGetObjectACL, actGetVersionACL:
 		return aclRule{PermReadACP, true}
@@ -41,12 +42,12 @@ func aclRuleOf(action string) aclRule {
 // allowedByACL authorizes a request in a bucket where access control lists are enabled. There, an object belongs to its
 // owner. The bucket's policy can deny other principals access to the object, but cannot allow it. Neither can the bucket's
 // owner.
-func (s *Service) allowedByACL(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
+func (az *authorizer) allowedByACL(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
 	rule := aclRuleOf(q.action)
 	list, owner := b.settings.acl, b.Owner
 	if rule.object || q.owner != "" {
 		var err error
-		if list, owner, err = s.aclOf(ctx, b, q); err != nil {
+		if list, owner, err = az.aclOf(ctx, b, q); err != nil {
 			return err
 		}
 		r.ResourceAccount = owner.AccountID
@@ -55,7 +56,7 @@ func (s *Service) allowedByACL(ctx context.Context, who *iam.Principal, b *bucke
 	if owner.AccountID != b.Owner.AccountID && r.Policy != nil {
 		r.Policy = b.settings.denials
 	}
-	if err := s.completeContext(ctx, who, b, q, r); err != nil {
+	if err := az.completeContext(ctx, who, b, q, r); err != nil {
 		return err
 	}
 	switch {
@@ -63,7 +64,7 @@ func (s *Service) allowedByACL(ctx context.Context, who *iam.Principal, b *bucke
 		r.Granted = true // an anonymous request owns the object that it writes
 	case rule.permission == PermWrite:
 		var err error
-		if r.Granted, err = s.writeGranted(ctx, who, b, q); err != nil {
+		if r.Granted, err = az.writeGranted(ctx, who, b, q); err != nil {
 			return err
 		}
 	case rule.permission != 0:
@@ -73,16 +74,16 @@ func (s *Service) allowedByACL(ctx context.Context, who *iam.Principal, b *bucke
 			r.Granted = list.allows(who, rule.permission, owner.AccountID, b.settings.access.IgnorePublicACLs)
 		}
 	}
-	return s.decide(ctx, who, b, q, r)
+	return az.decide(ctx, who, b, q, r)
 }
 
 // aclOf returns the access control list and the owner of the object that a question is about. If the object does not exist,
 // the owner is that of the bucket.
-func (s *Service) aclOf(ctx context.Context, b *bucket, q *accessRequest) (grantList, Owner, error) {
+func (az *authorizer) aclOf(ctx context.Context, b *bucket, q *accessRequest) (grantList, Owner, error) {
 	if q.owner != "" {
-		return nil, s.ownerOf(ctx, b, q.owner), nil
+		return nil, az.ownerOf(ctx, b, q.owner), nil
 	}
-	f, err := q.find(ctx, s, b)
+	f, err := q.find(ctx, az.index, b)
 	switch {
 	case err != nil && (errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Invalid):
 		return nil, b.Owner, nil // the operation finds the same error after the decision
@@ -92,18 +93,18 @@ func (s *Service) aclOf(ctx context.Context, b *bucket, q *accessRequest) (grant
 		return nil, b.Owner, nil
 	}
 	l, err := decodeGrants(f.Detail.ACL)
-	return l, s.ownerOf(ctx, b, f.Owner), err
+	return l, az.ownerOf(ctx, b, f.Owner), err
 }
 
 // writeGranted reports whether the list of a bucket lets a principal write. WRITE allows new objects only. Replacing or
 // deleting an existing object needs the owner of the bucket or of that object, or a policy. Source: S3 API reference,
 // CreateBucket, x-amz-grant-write: "Allows grantee to create new objects in the bucket. For the bucket and object owners of
 // existing objects, also allows deletions and overwrites of those objects."
-func (s *Service) writeGranted(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest) (bool, error) {
+func (az *authorizer) writeGranted(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest) (bool, error) {
 	if !b.settings.acl.explicit(b.Owner).allows(who, PermWrite, b.Owner.AccountID, b.settings.access.IgnorePublicACLs) {
 		return false, nil
 	}
-	if b.ownedByRoot(who) || s.cfg.Dialect.WriteGrantReplaces {
+	if b.ownedByRoot(who) || az.dialect.WriteGrantReplaces {
 		return true, nil
 	}
 	ends := q.ends
@@ -111,7 +112,7 @@ func (s *Service) writeGranted(ctx context.Context, who *iam.Principal, b *bucke
 		if q.action == actAbortUpload || q.action == actListParts {
 			return true, nil // the owner of the upload is checked when the upload is found
 		}
-		f, err := s.find(ctx, b, q.key, "")
+		f, err := az.index.find(ctx, b, q.key, "")
 		switch {
 		case errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Invalid:
 			return true, nil
@@ -145,13 +146,13 @@ func (tx *keyTx) mayReplace(who *iam.Principal, action string, r *record) error 
 	if who == nil || r == nil || r.Is(rows.FlagMarker) || !tx.b.settings.ownership.aclsEnabled() || tx.b.ownedByRoot(who) {
 		return nil
 	}
-	return tx.s.allowed(tx.ctx, who, tx.b, accessRequest{action: action, key: tx.key, ends: tx.b.accountOwning(r)})
+	return tx.writer.access.allowed(tx.ctx, who, tx.b, accessRequest{action: action, key: tx.key, ends: tx.b.accountOwning(r)})
 }
 
 // uploadFor returns an upload if the principal may do action to it. A principal that may write only because of the bucket's
 // access control list finds only the uploads of its own account.
-func (s *Service) uploadFor(ctx context.Context, who *iam.Principal, action string, b *bucket, key, id string) (*upload, error) {
-	u, err := s.findUpload(ctx, b, key, id)
+func (az *authorizer) uploadFor(ctx context.Context, who *iam.Principal, action string, b *bucket, key, id string) (*upload, error) {
+	u, err := az.index.findUpload(ctx, b, key, id)
 	if err != nil || !b.settings.ownership.aclsEnabled() || b.ownedByRoot(who) {
 		return u, err
 	}
@@ -159,5 +160,5 @@ func (s *Service) uploadFor(ctx context.Context, who *iam.Principal, action stri
 	if begunBy == "" {
 		begunBy = anonymousAccount
 	}
-	return u, s.allowed(ctx, who, b, accessRequest{action: action, key: key, ends: begunBy})
+	return u, az.allowed(ctx, who, b, accessRequest{action: action, key: key, ends: begunBy})
 }

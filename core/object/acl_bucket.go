@@ -7,8 +7,8 @@ import (
 )
 
 // BucketACL returns the access control list of a bucket.
-func (s *Service) BucketACL(ctx context.Context, who iam.Principal, bucket string) (ACL, error) {
-	b, err := s.authorizeBucketConfig(ctx, &who, actGetBucketACL, bucket)
+func (s *ConfigService) BucketACL(ctx context.Context, who iam.Principal, bucket string) (ACL, error) {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, actGetBucketACL, bucket)
 	if err != nil {
 		return ACL{}, failed("object.BucketACL", bucket, err)
 	}
@@ -16,27 +16,27 @@ func (s *Service) BucketACL(ctx context.Context, who iam.Principal, bucket strin
 	if !b.settings.ownership.aclsEnabled() {
 		l = nil
 	}
-	return s.toACL(ctx, l, b.Owner), nil
+	return s.access.toACL(ctx, l, b.Owner), nil
 }
 
 // PutBucketACL replaces the access control list of a bucket.
-func (s *Service) PutBucketACL(ctx context.Context, who iam.Principal, bucket string, in *ACLInput) error {
+func (s *ConfigService) PutBucketACL(ctx context.Context, who iam.Principal, bucket string, in *ACLInput) error {
 	return failed("object.PutBucketACL", bucket, s.putBucketACL(ctx, &who, bucket, in))
 }
 
-func (s *Service) putBucketACL(ctx context.Context, who *iam.Principal, bucket string, in *ACLInput) error {
-	b, err := s.authorizeBucket(ctx, who, actPutBucketACL, bucket, "")
+func (s *ConfigService) putBucketACL(ctx context.Context, who *iam.Principal, bucket string, in *ACLInput) error {
+	b, err := s.access.authorizeBucket(ctx, who, actPutBucketACL, bucket, "")
 	if err != nil {
 		return err
 	}
 	if !b.settings.ownership.aclsEnabled() {
-		return s.checkACLsDisabled(ctx, b, in)
+		return s.access.checkACLsDisabled(ctx, b, in)
 	}
-	l, err := s.grants(ctx, in, b.Owner, b.Owner)
+	l, err := s.access.grants(ctx, in, b.Owner, b.Owner)
 	if err != nil {
 		return err
 	}
-	return s.writeBucketConfig(ctx, b, ConfigACL, l.encode(), func(st *bucketConfigs) error {
+	return s.catalog.writeBucketConfig(ctx, b, ConfigACL, l.encode(), func(st *bucketConfigs) error {
 		if !st.ownership.aclsEnabled() {
 			return aclsOff()
 		}

@@ -14,7 +14,7 @@ func (s *Service) ObjectACL(ctx context.Context, who iam.Principal, bucket, key,
 }
 
 func (s *Service) objectACL(ctx context.Context, who *iam.Principal, bucket, key, version string) (ACL, error) {
-	b, f, err := s.authorizeObject(ctx, who, bucket, accessRequest{
+	b, f, err := s.access.authorizeObject(ctx, who, bucket, accessRequest{
 		action: byVersion(version, actGetObjectACL, actGetVersionACL), key: key, version: version,
 	}, nil)
 	if err != nil {
@@ -26,7 +26,7 @@ func (s *Service) objectACL(ctx context.Context, who *iam.Principal, bucket, key
 			return ACL{}, err
 		}
 	}
-	acl := s.toACL(ctx, l, s.ownerOf(ctx, b, f.Owner))
+	acl := s.access.toACL(ctx, l, s.access.ownerOf(ctx, b, f.Owner))
 	acl.VersionID = f.versionID(b.Versioning)
 	return acl, nil
 }
@@ -39,7 +39,7 @@ func (s *Service) PutObjectACL(ctx context.Context, who iam.Principal, bucket, k
 
 func (s *Service) putObjectACL(ctx context.Context, who *iam.Principal, bucket, key, version string, in *ACLInput) (string, error) {
 	q := accessRequest{action: byVersion(version, actPutObjectACL, actPutVersionACL), key: key, version: version}
-	b, err := s.authorizeBucketFor(ctx, who, bucket, q)
+	b, err := s.access.authorizeBucketFor(ctx, who, bucket, q)
 	if err != nil {
 		return "", err
 	}
@@ -48,11 +48,11 @@ func (s *Service) putObjectACL(ctx context.Context, who *iam.Principal, bucket, 
 	}
 	if b.settings.ownership.aclsEnabled() {
 		var outer string
-		err = s.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
-			if err := s.allowed(ctx, who, tx.b, q); err != nil { // the object may have changed since the first check
+		err = s.writer.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
+			if err := s.access.allowed(ctx, who, tx.b, q); err != nil { // the object may have changed since the first check
 				return err
 			}
-			l, err := s.grants(ctx, in, s.ownerOf(ctx, b, f.Owner), b.Owner)
+			l, err := s.access.grants(ctx, in, s.access.ownerOf(ctx, b, f.Owner), b.Owner)
 			if err != nil {
 				return err
 			}
@@ -65,11 +65,11 @@ func (s *Service) putObjectACL(ctx context.Context, who *iam.Principal, bucket, 
 		})
 		return outer, err
 	}
-	f, err := s.findObject(ctx, b, key, version)
+	f, err := s.index.findObject(ctx, b, key, version)
 	if err != nil {
-		return "", s.hideNotFound(ctx, who, b, key, err)
+		return "", s.access.hideNotFound(ctx, who, b, key, err)
 	}
-	if err := s.checkACLsDisabled(ctx, b, in); err != nil {
+	if err := s.access.checkACLsDisabled(ctx, b, in); err != nil {
 		return "", err
 	}
 	return f.versionID(b.Versioning), nil

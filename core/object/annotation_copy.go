@@ -2,6 +2,7 @@ package object
 
 import (
 	"context"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/checksum"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -23,37 +24,37 @@ type copiedAnnotation struct {
 // annotationCopies holds the annotations that are copied with an object. Their payloads are stored before the copy is
 // committed.
 type annotationCopies struct {
-	s    *Service
-	list []copiedAnnotation
+	bodies *bodyStore
+	list   []copiedAnnotation
 }
 
 // copyAnnotations stores copies of the payloads of the source's annotations. The commit of rec refers to them.
 func (s *Service) copyAnnotations(ctx context.Context, who *iam.Principal, in *CopyInput, src *copySource, b *bucket, rec *record, env *envelope) (*annotationCopies, error) {
-	c := &annotationCopies{s: s}
+	c := &annotationCopies{bodies: s.bodies}
 	if in.NoAnnotations || src.f.AnnotationSet().Count == 0 {
 		return c, nil
 	}
 	if env.method == EncryptCustomer {
 		return nil, invalidRequest("Annotations are not supported for objects that are encrypted with customer-provided keys (SSE-C).")
 	}
-	data, err := s.annotationDataKey(ctx, who, objectName{src.bucket.Name, in.SrcKey}, src.f.record)
+	data, err := s.keyring.annotationDataKey(ctx, who, objectName{src.bucket.Name, in.SrcKey}, src.f.record)
 	if err != nil {
 		return nil, err
 	}
-	set := rows.NewVersionID(s.now(), rows.VersionID{})
+	set := rows.NewVersionID(time.Now(), rows.VersionID{})
 	all := &rows.AnnotationSet{ID: set[:]}
 	inlined := 0
 	read := accessRequest{action: byVersion(in.SrcVersionID, actGetAnnotation, actGetVersionAnnotation), key: in.SrcKey, version: in.SrcVersionID}
 	write := accessRequest{action: actPutAnnotation, key: in.Key, owner: b.ownerOfNew(who)}
-	err = s.eachAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, "", func(_ kv.View, name string, from *annotation) error {
+	err = s.index.eachAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, "", func(_ kv.View, name string, from *annotation) error {
 		read.context, write.context = annotationContext(name), annotationContext(name)
-		if err := s.allowed(ctx, who, src.bucket, read); err != nil {
+		if err := s.access.allowed(ctx, who, src.bucket, read); err != nil {
 			return err
 		}
-		if err := s.allowed(ctx, who, b, write); err != nil {
+		if err := s.access.allowed(ctx, who, b, write); err != nil {
 			return err
 		}
-		body, err := s.openAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, from, data)
+		body, err := s.bodies.openAnnotation(ctx, src.bucket, in.SrcKey, src.f.record, from, data)
 		if err != nil {
 			return err
 		}
@@ -62,13 +63,13 @@ func (s *Service) copyAnnotations(ctx context.Context, who *iam.Principal, in *C
 		if in.ChecksumAlgorithm != checksum.None {
 			take.compute = []checksum.Algorithm{in.ChecksumAlgorithm}
 		}
-		a := newAnnotation(s.now())
-		s.leases.acquire(writeLease(a.ID))
+		a := newAnnotation(time.Now())
+		s.Leases.AcquireWrite(a.ID)
 		c.list = append(c.list, copiedAnnotation{name, a})
 		if inlined > maxCopiedInline {
 			take.inline = -1
 		}
-		if err := s.ingestAnnotation(ctx, b, in.Key, set, a, &take, env.method, env.dataKey()); err != nil {
+		if err := s.bodies.ingestAnnotation(ctx, b, in.Key, set, a, &take, env.method, env.dataKey()); err != nil {
 			return err
 		}
 		inlined += len(a.inline)
@@ -94,13 +95,13 @@ func (c *annotationCopies) drop(ctx context.Context) {
 	for _, a := range c.list {
 		refs = append(refs, a.pieces...)
 	}
-	c.s.dropBlobs(ctx, refs)
+	c.bodies.dropBlobs(ctx, refs)
 }
 
 // end removes the writes of the payloads from the pending set, once their rows are committed or never will be.
 func (c *annotationCopies) end() {
 	for _, a := range c.list {
-		c.s.leases.release(writeLease(a.ID))
+		c.bodies.leases.ReleaseWrite(a.ID)
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 )
 
 // GetAnnotation opens an annotation. It works for archived objects, too.
-func (s *Service) GetAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) GetAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
 	res, err := s.getAnnotation(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.GetAnnotation", in.Key, err)
@@ -23,13 +23,13 @@ func (s *Service) GetAnnotation(ctx context.Context, who iam.Principal, in *Anno
 	return res, nil
 }
 
-func (s *Service) getAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) getAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
 	for moves := 0; ; moves++ {
 		b, f, err := s.findAnnotated(ctx, who, in, actGetAnnotation, actGetVersionAnnotation)
 		if err != nil {
 			return nil, err
 		}
-		a, err := s.readAnnotation(ctx, b, in.Key, f.record, in.Name)
+		a, err := s.index.readAnnotation(ctx, b, in.Key, f.record, in.Name)
 		if err != nil {
 			return nil, err
 		}
@@ -38,12 +38,12 @@ func (s *Service) getAnnotation(ctx context.Context, who *iam.Principal, in *Ann
 			e.Detail = map[string]string{"AnnotationName": in.Name}
 			return nil, e
 		}
-		data, err := s.annotationDataKey(ctx, who, objectName{b.Name, in.Key}, f.record)
+		data, err := s.keyring.annotationDataKey(ctx, who, objectName{b.Name, in.Key}, f.record)
 		if err != nil {
 			return nil, err
 		}
 		res := &AnnotationResult{Annotation: a.toAnnotation(in.Name), VersionID: f.versionID(b.Versioning), Encryption: encryptionOf(&f.Detail, nil)}
-		res.Body, err = s.openAnnotation(ctx, b, in.Key, f.record, a, data)
+		res.Body, err = s.bodies.openAnnotation(ctx, b, in.Key, f.record, a, data)
 		switch {
 		case err == nil:
 			return res, nil
@@ -57,10 +57,10 @@ func (s *Service) getAnnotation(ctx context.Context, who *iam.Principal, in *Ann
 
 // openAnnotation opens the payload of an annotation of r. If the annotation was replaced since it was read, isMoved reports
 // true for the error.
-func (s *Service) openAnnotation(ctx context.Context, b *bucket, key string, r *record, a *annotation, data *kms.DataKey) (Body, error) {
+func (bs *bodyStore) openAnnotation(ctx context.Context, b *bucket, key string, r *record, a *annotation, data *kms.DataKey) (Body, error) {
 	a.salt = a.ID
 	if !a.Is(rows.FlagInRecord) {
-		v, err := s.kv.Get(ctx, b.shards.Of(key), r.PayloadRow(b.ID, key, a.ID))
+		v, err := bs.kv.Get(ctx, b.shards.Of(key), r.PayloadRow(b.ID, key, a.ID))
 		if errors.Is(err, kv.ErrNotFound) {
 			return nil, errMoved
 		} else if err != nil {
@@ -71,7 +71,7 @@ func (s *Service) openAnnotation(ctx context.Context, b *bucket, key string, r *
 		}
 		a.Detail.Blobs = v.Data
 	}
-	return s.openBody(ctx, b, cmp.Or(r.AnnotationSet().Key, key), &a.record, nil, data, 0, a.Size)
+	return bs.openBody(ctx, b, cmp.Or(r.AnnotationSet().Key, key), &a.record, nil, data, 0, a.Size)
 }
 
 // ListAnnotationsInput is the input of ListAnnotations.
@@ -90,7 +90,7 @@ type AnnotationsPage struct {
 }
 
 // ListAnnotations lists the annotations of a version.
-func (s *Service) ListAnnotations(ctx context.Context, who iam.Principal, in *ListAnnotationsInput) (*AnnotationsPage, error) {
+func (s *AnnotationService) ListAnnotations(ctx context.Context, who iam.Principal, in *ListAnnotationsInput) (*AnnotationsPage, error) {
 	page, err := s.listAnnotations(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.ListAnnotations", in.Key, err)
@@ -98,8 +98,8 @@ func (s *Service) ListAnnotations(ctx context.Context, who iam.Principal, in *Li
 	return page, nil
 }
 
-func (s *Service) listAnnotations(ctx context.Context, who *iam.Principal, in *ListAnnotationsInput) (*AnnotationsPage, error) {
-	b, f, err := s.authorizeObject(ctx, who, in.Bucket, accessRequest{
+func (s *AnnotationService) listAnnotations(ctx context.Context, who *iam.Principal, in *ListAnnotationsInput) (*AnnotationsPage, error) {
+	b, f, err := s.access.authorizeObject(ctx, who, in.Bucket, accessRequest{
 		action: byVersion(in.VersionID, actListAnnotations, actListVersionAnnotations), key: in.Key, version: in.VersionID,
 		context: map[string][]string{"s3:annotation-prefix": {in.Prefix}, "s3:max-annotation-results": {itoa(in.Max)}},
 	}, nil)
@@ -123,7 +123,7 @@ func (s *Service) listAnnotations(ctx context.Context, who *iam.Principal, in *L
 	if f.AnnotationSet().Count == 0 {
 		return page, nil
 	}
-	return page, s.eachAnnotation(ctx, b, in.Key, f.record, from, func(_ kv.View, name string, a *annotation) error {
+	return page, s.index.eachAnnotation(ctx, b, in.Key, f.record, from, func(_ kv.View, name string, a *annotation) error {
 		if !strings.HasPrefix(name, in.Prefix) {
 			return errEnough
 		}

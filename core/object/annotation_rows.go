@@ -9,7 +9,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -37,9 +36,9 @@ func (a *annotation) toAnnotation(name string) Annotation {
 
 // ingestAnnotation reads and checks a payload, encrypts it with the data key of its object, and sets the fields of a that
 // follow from it.
-func (s *Service) ingestAnnotation(ctx context.Context, b *bucket, key string, set rows.VersionID, a *annotation, src *bodySource, method EncryptionMethod, data *kms.DataKey) error {
+func (bs *bodyStore) ingestAnnotation(ctx context.Context, b *bucket, key string, set rows.VersionID, a *annotation, src *bodySource, method EncryptionMethod, data *kms.DataKey) error {
 	if src.inline >= 0 {
-		src.inline = s.cfg.InlineLimit
+		src.inline = bs.inlineLimit
 	}
 	if data != nil {
 		src.cipher = newBodyCipher(data, a.ID, layersOf(method))
@@ -48,7 +47,7 @@ func (s *Service) ingestAnnotation(ctx context.Context, b *bucket, key string, s
 		a.Detail.Enc = uint8(method)
 	}
 	note := rows.BackRef{Annotation: true, Bucket: b.ID, Key: key, WriteID: a.ID, Upload: set}
-	in, err := s.ingest(ctx, src, &blobPlacer{bucket: b.ID, key: key, id: a.ID, owner: note.Encode()})
+	in, err := bs.ingest(ctx, src, &blobPlacer{bucket: b.ID, key: key, id: a.ID, owner: note.Encode()})
 	if err != nil {
 		return err
 	}
@@ -69,21 +68,7 @@ func (s *Service) ingestAnnotation(ctx context.Context, b *bucket, key string, s
 
 // annotation returns an annotation of a version of the transaction's key; nil if there is none with that name.
 func (tx *keyTx) annotation(r *record, name string) (*annotation, error) {
-	return tx.s.readAnnotation(tx.ctx, tx.b, tx.key, r, name)
-}
-
-func (s *Service) readAnnotation(ctx context.Context, b *bucket, key string, r *record, name string) (*annotation, error) {
-	if r.AnnotationSet().Count == 0 {
-		return nil, nil
-	}
-	v, err := s.kv.Get(ctx, b.shards.Of(key), r.AnnotationRow(b.ID, key, name))
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, nil
-	} else if err != nil {
-		return nil, err
-	}
-	a := &annotation{}
-	return a, a.Decode(v.Data)
+	return tx.writer.index.readAnnotation(tx.ctx, tx.b, tx.key, r, name)
 }
 
 // putAnnotation adds an annotation to the batch. The caller writes the row of r.
@@ -123,7 +108,7 @@ func (tx *keyTx) endAnnotation(r *record, a *annotation) error {
 	if a.Is(rows.FlagInline) {
 		return nil
 	}
-	v, err := tx.s.kv.Get(tx.ctx, tx.shard(), row)
+	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), row)
 	if errors.Is(err, kv.ErrNotFound) {
 		return errAgain
 	} else if err != nil {
@@ -148,7 +133,7 @@ func (tx *keyTx) discardAnnotations(r *record) error {
 		return nil
 	}
 	lower, upper := r.AnnotationSpan(tx.b.ID, tx.key)
-	err := tx.s.eachAnnotation(tx.ctx, tx.b, tx.key, r, "", func(view kv.View, _ string, a *annotation) error {
+	err := tx.writer.index.eachAnnotation(tx.ctx, tx.b, tx.key, r, "", func(view kv.View, _ string, a *annotation) error {
 		if a.Is(rows.FlagInRecord | rows.FlagInline) {
 			return nil
 		}
@@ -160,28 +145,4 @@ func (tx *keyTx) discardAnnotations(r *record) error {
 	})
 	tx.batch.DeleteRange(lower, upper)
 	return err
-}
-
-// errEnough is returned by callbacks of eachAnnotation to stop early.
-var errEnough = errors.New("object: enough annotations")
-
-// eachAnnotation calls fn for the annotations of r, sorted by name and beginning at from, until fn returns an error.
-func (s *Service) eachAnnotation(ctx context.Context, b *bucket, key string, r *record, from string, fn func(view kv.View, name string, a *annotation) error) error {
-	view, err := s.kv.View(ctx, b.shards.Of(key))
-	if err != nil {
-		return err
-	}
-	defer view.Close()
-	prefix := r.AnnotationRow(b.ID, key, "")
-	it := view.Scan(kv.ScanOptions{Lower: r.AnnotationRow(b.ID, key, from), Upper: keys.PrefixEnd(prefix)})
-	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		a := &annotation{}
-		if err = a.Decode(bytes.Clone(it.Value())); err == nil {
-			err = fn(view, string(it.Key()[len(prefix):]), a)
-		}
-	}
-	if errors.Is(err, errEnough) {
-		err = nil
-	}
-	return errors.Join(err, it.Close())
 }

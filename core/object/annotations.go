@@ -15,6 +15,15 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 )
 
+// AnnotationService implements the annotations of versions.
+type AnnotationService struct {
+	index   *index
+	access  *authorizer
+	keyring *keyring
+	bodies  *bodyStore
+	writer  *writer
+}
+
 // Limits of annotations, from the Amazon S3 User Guide.
 const (
 	MaxAnnotations    = 1000    // per version
@@ -55,7 +64,7 @@ type AnnotationResult struct {
 
 // PutAnnotation adds an annotation to a version, or replaces the one with the same name. Nothing else about the version
 // changes.
-func (s *Service) PutAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) PutAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
 	res, err := s.putAnnotation(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.PutAnnotation", in.Key, err)
@@ -63,7 +72,7 @@ func (s *Service) PutAnnotation(ctx context.Context, who iam.Principal, in *Anno
 	return res, nil
 }
 
-func (s *Service) putAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) putAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
 	b, f, err := s.findAnnotated(ctx, who, in, actPutAnnotation, actPutVersionAnnotation)
 	if err != nil {
 		return nil, err
@@ -81,7 +90,7 @@ func (s *Service) putAnnotation(ctx context.Context, who *iam.Principal, in *Ann
 	if len(in.Checksums) == 0 {
 		src.compute = defaultChecksums
 	}
-	a, err := s.annotate(ctx, b, f, &annotationWrite{who: who, in: in, src: &src})
+	a, err := s.writer.annotate(ctx, b, f, &annotationWrite{who: who, in: in, src: &src})
 	if err != nil {
 		return nil, err
 	}
@@ -97,17 +106,17 @@ type annotationWrite struct {
 }
 
 // annotate ingests a payload and commits it as an annotation of f.
-func (s *Service) annotate(ctx context.Context, b *bucket, f found, w *annotationWrite) (*annotation, error) {
+func (wr *writer) annotate(ctx context.Context, b *bucket, f found, w *annotationWrite) (*annotation, error) {
 	key, name := w.in.Key, w.in.Name
-	data, err := s.annotationDataKey(ctx, w.who, objectName{b.Name, key}, f.record)
+	data, err := wr.keyring.annotationDataKey(ctx, w.who, objectName{b.Name, key}, f.record)
 	if err != nil {
 		return nil, err
 	}
-	a := newAnnotation(s.now())
-	s.leases.acquire(writeLease(a.ID))
-	defer s.leases.release(writeLease(a.ID))
+	a := newAnnotation(time.Now())
+	wr.leases.AcquireWrite(a.ID)
+	defer wr.leases.ReleaseWrite(a.ID)
 	set := f.AnnotationSet()
-	if err := s.ingestAnnotation(ctx, b, cmp.Or(set.Key, key), set.VersionID(), a, w.src, EncryptionMethod(f.Detail.Enc), data); err != nil {
+	if err := wr.bodies.ingestAnnotation(ctx, b, cmp.Or(set.Key, key), set.VersionID(), a, w.src, EncryptionMethod(f.Detail.Enc), data); err != nil {
 		return nil, err
 	}
 	if a.Size == 0 {
@@ -115,7 +124,7 @@ func (s *Service) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 	}
 	// The payload is encrypted with the data key of f. So it must be added to this version, even if another one is current
 	// by now.
-	err = s.updateMetadata(ctx, w.who, b, key, f.ID.String(), func(tx *keyTx, g found) error {
+	err = wr.updateMetadata(ctx, w.who, b, key, f.ID.String(), func(tx *keyTx, g found) error {
 		if err := w.in.checkObject(g.record); err != nil {
 			return err
 		}
@@ -148,7 +157,7 @@ func (s *Service) annotate(ctx context.Context, b *bucket, f found, w *annotatio
 		return nil
 	})
 	if err != nil {
-		s.dropUnlessCommitted(ctx, err, a.pieces)
+		wr.bodies.dropUnlessCommitted(ctx, err, a.pieces)
 		if errs.KindOf(err) == errs.NotFound && w.in.VersionID == "" { // the version was deleted or replaced while the payload was read
 			return nil, errs.New(errs.Conflict, OperationAborted,
 				"A conflicting conditional operation is currently in progress against this resource. Please try again.")
@@ -165,8 +174,8 @@ func annotationContext(name string) map[string][]string {
 
 // findAnnotated authorizes an operation on an annotation, checks the name, and returns the version that the annotation
 // belongs to.
-func (s *Service) findAnnotated(ctx context.Context, who *iam.Principal, in *AnnotationInput, current, noncurrent string) (*bucket, found, error) {
-	return s.authorizeObject(ctx, who, in.Bucket, accessRequest{
+func (s *AnnotationService) findAnnotated(ctx context.Context, who *iam.Principal, in *AnnotationInput, current, noncurrent string) (*bucket, found, error) {
+	return s.access.authorizeObject(ctx, who, in.Bucket, accessRequest{
 		action: byVersion(in.VersionID, current, noncurrent), key: in.Key, version: in.VersionID, context: annotationContext(in.Name),
 	}, checkAnnotationName(in.Name))
 }
@@ -208,19 +217,19 @@ func emptyAnnotation() error {
 
 // annotationDataKey opens the data key of an object to encrypt or decrypt its annotations. It returns nil if the object is
 // not encrypted.
-func (s *Service) annotationDataKey(ctx context.Context, who *iam.Principal, of objectName, r *record) (*kms.DataKey, error) {
+func (kr *keyring) annotationDataKey(ctx context.Context, who *iam.Principal, of objectName, r *record) (*kms.DataKey, error) {
 	switch EncryptionMethod(r.Detail.Enc) {
 	case EncryptNone:
 		return nil, nil
 	case EncryptCustomer:
 		return nil, invalidRequest("Annotations are not supported for objects that are encrypted with customer-provided keys (SSE-C).")
 	}
-	k, err := s.dataKey(ctx, who, of, &r.Detail, nil)
+	k, err := kr.dataKey(ctx, who, of, &r.Detail, nil)
 	return &k, err
 }
 
 // DeleteAnnotation deletes an annotation permanently. It succeeds if there is none.
-func (s *Service) DeleteAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) DeleteAnnotation(ctx context.Context, who iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
 	res, err := s.deleteAnnotation(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.DeleteAnnotation", in.Key, err)
@@ -228,13 +237,13 @@ func (s *Service) DeleteAnnotation(ctx context.Context, who iam.Principal, in *A
 	return res, nil
 }
 
-func (s *Service) deleteAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
+func (s *AnnotationService) deleteAnnotation(ctx context.Context, who *iam.Principal, in *AnnotationInput) (*AnnotationResult, error) {
 	b, _, err := s.findAnnotated(ctx, who, in, actDeleteAnnotation, actDeleteVersionAnnotation)
 	if err != nil {
 		return nil, err
 	}
 	res := &AnnotationResult{}
-	err = s.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
+	err = s.writer.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
 		res.VersionID = f.versionID(tx.b.Versioning)
 		if err := in.checkObject(f.record); err != nil {
 			return err

@@ -20,7 +20,7 @@ import (
 
 func (w *world) tryAnnotate(in object.AnnotationInput, payload string) (*object.AnnotationResult, error) {
 	in.Body, in.Size = strings.NewReader(payload), int64(len(payload))
-	return w.PutAnnotation(ctx, alice, &in)
+	return w.Annotations.PutAnnotation(ctx, alice, &in)
 }
 
 func (w *world) annotate(bucket, key, version, name, payload string) *object.AnnotationResult {
@@ -33,11 +33,11 @@ func (w *world) annotate(bucket, key, version, name, payload string) *object.Ann
 // annotations returns all annotations of a version. It reads them by a listing and by their names.
 func (w *world) annotations(bucket, key, version string) map[string]string {
 	w.t.Helper()
-	page, err := w.ListAnnotations(ctx, alice, &object.ListAnnotationsInput{Bucket: bucket, Key: key, VersionID: version, Max: object.MaxAnnotations})
+	page, err := w.Annotations.ListAnnotations(ctx, alice, &object.ListAnnotationsInput{Bucket: bucket, Key: key, VersionID: version, Max: object.MaxAnnotations})
 	must(w.t, err)
 	got := map[string]string{}
 	for _, a := range page.Annotations {
-		res, err := w.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: bucket, Key: key, VersionID: version, Name: a.Name})
+		res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: bucket, Key: key, VersionID: version, Name: a.Name})
 		must(w.t, err)
 		got[a.Name] = text(res.Body)
 		if res.ETag != a.ETag || res.Size != a.Size || int(a.Size) != len(got[a.Name]) || !res.LastModified.Equal(a.LastModified) {
@@ -80,7 +80,7 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 				}
 			}
 			w.wantAnnotations("bkt", "k", "", want)
-			u, err := w.UsageOf(ctx, alice, "bkt")
+			u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 			must(t, err)
 			if u.Bytes != total || u.Objects != 1 {
 				t.Errorf("usage %+v, want %d bytes", u, total)
@@ -96,13 +96,13 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 	}
 	_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "k"})
 	must(t, err)
-	if u, err := w.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
+	if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
 		t.Errorf("usage %+v %v", u, err)
 	}
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left", left)
 	}
-	must(t, w.DeleteBucket(ctx, alice, "bkt"))
+	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 }
 
 // TestAnnotationRules checks the errors in the Amazon S3 User Guide ("Annotating your objects") and in its list of error
@@ -144,12 +144,12 @@ func TestAnnotationRules(t *testing.T) {
 		}
 	}
 	w.wantAnnotations("bkt", "k", "", map[string]string{"n": "x"})
-	_, err = w.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "other"})
+	_, err = w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "other"})
 	wantErr(t, err, errs.NotFound, object.NoSuchAnnotation)
-	_, err = w.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n", ObjectIfMatch: "other"})
+	_, err = w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n", ObjectIfMatch: "other"})
 	wantErr(t, err, errs.Precondition, object.PreconditionFailed)
 	for range 2 { // the second call finds nothing and succeeds
-		_, err = w.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
+		_, err = w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
 		must(t, err)
 	}
 	w.wantAnnotations("bkt", "k", "", map[string]string{})
@@ -157,9 +157,9 @@ func TestAnnotationRules(t *testing.T) {
 		w.rules.set("s3:"+action+"ObjectAnnotation", "s3:ListBucket")
 		in := &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n", Body: strings.NewReader("x"), Size: 1}
 		_, err := map[string]func() (*object.AnnotationResult, error){
-			"Get":    func() (*object.AnnotationResult, error) { return w.GetAnnotation(ctx, alice, in) },
-			"Put":    func() (*object.AnnotationResult, error) { return w.PutAnnotation(ctx, alice, in) },
-			"Delete": func() (*object.AnnotationResult, error) { return w.DeleteAnnotation(ctx, alice, in) },
+			"Get":    func() (*object.AnnotationResult, error) { return w.Annotations.GetAnnotation(ctx, alice, in) },
+			"Put":    func() (*object.AnnotationResult, error) { return w.Annotations.PutAnnotation(ctx, alice, in) },
+			"Delete": func() (*object.AnnotationResult, error) { return w.Annotations.DeleteAnnotation(ctx, alice, in) },
 		}[action]()
 		if errs.KindOf(err) != errs.Denied {
 			t.Errorf("%s: %v", action, err)
@@ -187,7 +187,7 @@ func TestAnnotationLimitAndPages(t *testing.T) {
 	seen := 0
 	in := &object.ListAnnotationsInput{Bucket: "bkt", Key: "k", Prefix: "n0", Max: 300}
 	for {
-		page, err := w.ListAnnotations(ctx, alice, in)
+		page, err := w.Annotations.ListAnnotations(ctx, alice, in)
 		must(t, err)
 		for _, a := range page.Annotations {
 			if a.Name != fmt.Sprintf("n%04d", seen) {
@@ -204,9 +204,9 @@ func TestAnnotationLimitAndPages(t *testing.T) {
 		t.Errorf("%d listed", seen)
 	}
 	in.Token = ptr("?")
-	_, err = w.ListAnnotations(ctx, alice, in)
+	_, err = w.Annotations.ListAnnotations(ctx, alice, in)
 	wantErr(t, err, errs.Invalid, object.InvalidArgument)
-	_, err = w.ListAnnotations(ctx, alice, &object.ListAnnotationsInput{Bucket: "bkt", Key: "k", Prefix: "a/", Max: 1})
+	_, err = w.Annotations.ListAnnotations(ctx, alice, &object.ListAnnotationsInput{Bucket: "bkt", Key: "k", Prefix: "a/", Max: 1})
 	wantErr(t, err, errs.Invalid, object.InvalidPrefix)
 	w.put("bkt", "k", []byte("y"))
 	w.wantAnnotations("bkt", "k", "", map[string]string{})
@@ -238,18 +238,18 @@ func TestAnnotationsOfVersions(t *testing.T) {
 	in := object.AnnotationInput{Bucket: "lck", Key: "k", VersionID: second, Name: "a"}
 	_, err = w.tryAnnotate(in, "other")
 	wantErr(t, err, errs.Denied, object.AccessDenied)
-	_, err = w.DeleteAnnotation(ctx, alice, &in)
+	_, err = w.Annotations.DeleteAnnotation(ctx, alice, &in)
 	wantErr(t, err, errs.Denied, object.AccessDenied)
 	w.wantAnnotations("lck", "k", second, two)
 	in.BypassGovernance = true
-	_, err = w.DeleteAnnotation(ctx, alice, &in)
+	_, err = w.Annotations.DeleteAnnotation(ctx, alice, &in)
 	must(t, err)
 	delete(two, "a")
 	w.wantAnnotations("lck", "k", second, two)
 
 	must(t, w.deleteVersion("k", second, true))
 	must(t, w.deleteVersion("k", first, false))
-	u, err := w.UsageOf(ctx, alice, "lck")
+	u, err := w.Quotas.UsageOf(ctx, alice, "lck")
 	must(t, err)
 	if u.Bytes != 0 || u.Objects != 0 {
 		t.Errorf("%+v", u)
@@ -302,7 +302,7 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 	w.collect(0)
 	w.wantAnnotations("bkt", "renamed", "", want)
 	w.wantAnnotations("bkt", "k", "", map[string]string{"a": "of the other"})
-	res, err := w.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "plain", Key: "sealed", Name: "c"})
+	res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "plain", Key: "sealed", Name: "c"})
 	must(t, err)
 	res.Body.Close()
 	if res.Encryption.Method != object.EncryptKMS || res.Checksums[0].Algorithm != checksum.XXHASH3 || res.ETag == etagOf([]byte(want["c"])) {
@@ -313,7 +313,7 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 		must(t, err)
 	}
 	for _, bucket := range []string{"bkt", "plain"} {
-		if u, err := w.UsageOf(ctx, alice, bucket); err != nil || u != (object.Usage{}) {
+		if u, err := w.Quotas.UsageOf(ctx, alice, bucket); err != nil || u != (object.Usage{}) {
 			t.Errorf("%s: %+v %v", bucket, u, err)
 		}
 	}
@@ -331,7 +331,7 @@ func TestAnnotationsAreReplicated(t *testing.T) {
 	wait := func(name string, want object.ReplicationStatus) {
 		t.Helper()
 		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-			res, err := w.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: name})
+			res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: name})
 			must(t, err)
 			res.Body.Close()
 			if res.Replication == want {
@@ -347,10 +347,10 @@ func TestAnnotationsAreReplicated(t *testing.T) {
 	w.annotate("src", "k", "", "b", "two")
 	wait("a", object.ReplicationCompleted)
 	wait("b", object.ReplicationCompleted)
-	_, err := w.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: "b"})
+	_, err := w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: "b"})
 	must(t, err)
 	w.wantAnnotations("dst", "k", version, map[string]string{"a": words(20_000), "b": "two"})
-	res, err := w.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "dst", Key: "k", Name: "a"})
+	res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "dst", Key: "k", Name: "a"})
 	must(t, err)
 	res.Body.Close()
 	if res.Replication != object.ReplicationReplica {
@@ -387,7 +387,7 @@ func TestAnnotationsExpire(t *testing.T) {
 	if r := w.pass(); r.Expired != 5 {
 		t.Errorf("%+v", r)
 	}
-	if u, err := w.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
+	if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
 		t.Errorf("%+v %v", u, err)
 	}
 	if left := w.collect(0); left != 0 {
@@ -396,10 +396,10 @@ func TestAnnotationsExpire(t *testing.T) {
 
 	told, p := notifyWorld(t)
 	told.bucket("bkt")
-	must(t, told.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
+	must(t, told.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
 	told.put("bkt", "k", []byte("x"))
 	told.annotate("bkt", "k", "", "n", "x")
-	_, err := told.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
+	_, err := told.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
 	must(t, err)
 	if got := p.wait(t, 3); !strings.Contains(got[1], "ObjectAnnotation:Put") || !strings.Contains(got[2], "ObjectAnnotation:Delete") {
 		t.Errorf("%q", got)
@@ -458,7 +458,7 @@ func TestAnnotationsThroughPowerCuts(t *testing.T) {
 				case 0:
 					_, err = w.tryPut("bkt", key, []byte(payload), object.WriteConditions{})
 				case 1:
-					_, err = w.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: key, Name: name})
+					_, err = w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: key, Name: name})
 				case 2:
 					_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: key})
 				case 3:
@@ -508,7 +508,7 @@ func TestAnnotationsThroughPowerCuts(t *testing.T) {
 				count(payload)
 			}
 		}
-		if u, err := after.UsageOf(ctx, alice, "bkt"); err != nil || u.Bytes != bytes {
+		if u, err := after.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u.Bytes != bytes {
 			t.Errorf("cut %d: usage %+v %v, want %d bytes", cut, u, err, bytes)
 		}
 		if left := after.collect(0); left != blobs {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strconv"
 
+	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
@@ -63,7 +64,6 @@ const (
 	actPutVersionAnnotation    = "s3:PutObjectVersionAnnotation"
 	actDeleteAnnotation        = "s3:DeleteObjectAnnotation"
 	actDeleteVersionAnnotation = "s3:DeleteObjectVersionAnnotation"
-	actReplicateAnnotation     = "s3:ReplicateObjectAnnotation"
 
 	actGetObjectTagging     = "s3:GetObjectTagging"
 	actGetVersionTagging    = "s3:GetObjectVersionTagging"
@@ -74,6 +74,15 @@ const (
 )
 
 const arnPrefix = "arn:aws:s3:::"
+
+// authorizer decides what a principal may do to buckets and objects. It gives IAM the bucket's policy, the grants of
+// access control lists and the condition keys, and it knows who owns an object.
+type authorizer struct {
+	iam     Authority
+	catalog *catalog
+	index   *index
+	dialect *compat.Dialect
+}
 
 // accessRequest asks whether a principal may do something to a bucket or to a key in it.
 type accessRequest struct {
@@ -90,8 +99,8 @@ type accessRequest struct {
 }
 
 // find returns the version that a question is about.
-func (q *accessRequest) find(ctx context.Context, s *Service, b *bucket) (found, error) {
-	f, err := s.find(ctx, b, q.key, q.version)
+func (q *accessRequest) find(ctx context.Context, ix *index, b *bucket) (found, error) {
+	f, err := ix.find(ctx, b, q.key, q.version)
 	var id rows.VersionID
 	if err == nil {
 		id = f.ID
@@ -112,18 +121,18 @@ func (q *accessRequest) appliesTo(f found) bool {
 }
 
 // allow checks that a principal may do action to a key of a bucket, or to the bucket itself if key is empty.
-func (s *Service) allow(ctx context.Context, who *iam.Principal, action string, b *bucket, key string) error {
-	return s.allowed(ctx, who, b, accessRequest{action: action, key: key})
+func (az *authorizer) allow(ctx context.Context, who *iam.Principal, action string, b *bucket, key string) error {
+	return az.allowed(ctx, who, b, accessRequest{action: action, key: key})
 }
 
 // allowed returns nil if the principal may do what q asks. By default access control lists are disabled: then everything in
 // a bucket belongs to its owner, and only policies decide.
-func (s *Service) allowed(ctx context.Context, who *iam.Principal, b *bucket, q accessRequest) error {
-	return s.evaluateAccess(ctx, who, b, &q)
+func (az *authorizer) allowed(ctx context.Context, who *iam.Principal, b *bucket, q accessRequest) error {
+	return az.evaluateAccess(ctx, who, b, &q)
 }
 
 // evaluateAccess is like allowed, and also records in q which version the answer depends on.
-func (s *Service) evaluateAccess(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest) error {
+func (az *authorizer) evaluateAccess(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest) error {
 	r := iam.Request{Principal: *who, Action: q.action, ResourceAccount: b.Owner.AccountID, Named: b.settings.named}
 	if q.key == "" {
 		r.Resource = arnPrefix + b.Name
@@ -131,24 +140,24 @@ func (s *Service) evaluateAccess(ctx context.Context, who *iam.Principal, b *buc
 		r.Resource = arnPrefix + b.Name + "/" + q.key
 	}
 	if b.settings.ownership.aclsEnabled() {
-		return s.allowedByACL(ctx, who, b, q, &r)
+		return az.allowedByACL(ctx, who, b, q, &r)
 	}
 	r.Policy = b.policyFor(who, q.action)
-	if err := s.completeContext(ctx, who, b, q, &r); err != nil {
+	if err := az.completeContext(ctx, who, b, q, &r); err != nil {
 		return err
 	}
-	return s.decide(ctx, who, b, q, &r)
+	return az.decide(ctx, who, b, q, &r)
 }
 
 // allowVersion is allow for a version of the key. If version is "", it is the current one.
-func (s *Service) allowVersion(ctx context.Context, who *iam.Principal, action string, b *bucket, key, version string) error {
-	return s.allowed(ctx, who, b, accessRequest{action: action, key: key, version: version})
+func (az *authorizer) allowVersion(ctx context.Context, who *iam.Principal, action string, b *bucket, key, version string) error {
+	return az.allowed(ctx, who, b, accessRequest{action: action, key: key, version: version})
 }
 
 // allowNew checks that a principal may do action to an object that it writes. The principal's account may become the
 // object's owner.
-func (s *Service) allowNew(ctx context.Context, who *iam.Principal, action string, b *bucket, key string) error {
-	return s.allowed(ctx, who, b, accessRequest{action: action, key: key, owner: b.ownerOfNew(who)})
+func (az *authorizer) allowNew(ctx context.Context, who *iam.Principal, action string, b *bucket, key string) error {
+	return az.allowed(ctx, who, b, accessRequest{action: action, key: key, owner: b.ownerOfNew(who)})
 }
 
 // ownerOfNew returns the account that owns what a principal writes, or "" if that is the bucket's owner.
@@ -161,24 +170,24 @@ func (b *bucket) ownerOfNew(who *iam.Principal) string {
 
 // decide asks the Authority. A principal that may list an object but not read it gets a not-found error if the object does
 // not exist.
-func (s *Service) decide(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
-	err := s.cfg.IAM.Authorize(ctx, *r)
-	if err == nil || q.action != actGetObject && q.action != actGetObjectVersion || s.mayList(ctx, who, b, q.key) != nil {
+func (az *authorizer) decide(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
+	err := az.iam.Authorize(ctx, *r)
+	if err == nil || q.action != actGetObject && q.action != actGetObjectVersion || az.mayList(ctx, who, b, q.key) != nil {
 		return err
 	}
-	if _, ferr := s.findObject(ctx, b, q.key, q.version); errs.KindOf(ferr) == errs.NotFound {
+	if _, ferr := az.index.findObject(ctx, b, q.key, q.version); errs.KindOf(ferr) == errs.NotFound {
 		return ferr
 	}
 	return err
 }
 
 // mayList checks that a principal may list a key, and so may learn whether it exists.
-func (s *Service) mayList(ctx context.Context, who *iam.Principal, b *bucket, key string) error {
-	return s.allowed(ctx, who, b, accessRequest{action: actListBucket, context: map[string][]string{"s3:prefix": {key}}})
+func (az *authorizer) mayList(ctx context.Context, who *iam.Principal, b *bucket, key string) error {
+	return az.allowed(ctx, who, b, accessRequest{action: actListBucket, context: map[string][]string{"s3:prefix": {key}}})
 }
 
 // completeContext sets the condition keys of r that policies may look at. If no policy applies, it reads nothing.
-func (s *Service) completeContext(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
+func (az *authorizer) completeContext(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest, r *iam.Request) error {
 	user := !who.Root && !who.Anonymous // policies of the user may look at tags, too
 	if r.Policy != nil || user {
 		q.context = b.withBucketTags(q.context)
@@ -193,13 +202,13 @@ func (s *Service) completeContext(ctx context.Context, who *iam.Principal, b *bu
 		case q.key == "":
 		case r.Policy != nil && b.settings.tags:
 			var err error
-			if q.context, err = s.withTags(ctx, b, q); err != nil {
+			if q.context, err = az.withTags(ctx, b, q); err != nil {
 				return err
 			}
 		case user:
 			requested := *q // a copy, so that only questions of users escape to the heap
 			q.later = &requested
-			r.Existing = func() (map[string][]string, error) { return s.withTags(ctx, b, &requested) }
+			r.Existing = func() (map[string][]string, error) { return az.withTags(ctx, b, &requested) }
 		}
 	}
 	r.Context = q.context
@@ -207,34 +216,34 @@ func (s *Service) completeContext(ctx context.Context, who *iam.Principal, b *bu
 }
 
 // allowList is allow for listings. It adds the parameters of the listing to the condition keys.
-func (s *Service) allowList(ctx context.Context, who *iam.Principal, action string, b *bucket, prefix, delimiter string, max int) error {
+func (az *authorizer) allowList(ctx context.Context, who *iam.Principal, action string, b *bucket, prefix, delimiter string, max int) error {
 	c := map[string][]string{"s3:prefix": {prefix}, "s3:max-keys": {strconv.Itoa(max)}}
 	if delimiter != "" {
 		c["s3:delimiter"] = []string{delimiter}
 	}
-	return s.allowed(ctx, who, b, accessRequest{action: action, context: c})
+	return az.allowed(ctx, who, b, accessRequest{action: action, context: c})
 }
 
 // authorizeBucket returns a bucket after checking that the principal may do action in it. Every operation on a bucket begins
 // with it.
-func (s *Service) authorizeBucket(ctx context.Context, who *iam.Principal, action, name, key string) (*bucket, error) {
-	return s.authorizeBucketFor(ctx, who, name, accessRequest{action: action, key: key})
+func (az *authorizer) authorizeBucket(ctx context.Context, who *iam.Principal, action, name, key string) (*bucket, error) {
+	return az.authorizeBucketFor(ctx, who, name, accessRequest{action: action, key: key})
 }
 
 // authorizeBucketFor is authorizeBucket with all condition keys in q. A principal that would not be allowed to do the action
 // in a bucket of its own does not learn whether the bucket exists. Anonymous requests do: they can have no bucket, and which
 // names are taken is public.
-func (s *Service) authorizeBucketFor(ctx context.Context, who *iam.Principal, name string, q accessRequest) (*bucket, error) {
-	return s.authorizeAccess(ctx, who, name, &q)
+func (az *authorizer) authorizeBucketFor(ctx context.Context, who *iam.Principal, name string, q accessRequest) (*bucket, error) {
+	return az.authorizeAccess(ctx, who, name, &q)
 }
 
 // authorizeObject is authorizeBucketFor for operations on an object, which it also returns. It returns the object that was
 // authorized, even if it is replaced at the same time by one that the principal may not use. wrong is an error that the
 // caller found in the request, or nil. It is returned only if the principal is allowed to make the request.
-func (s *Service) authorizeObject(ctx context.Context, who *iam.Principal, name string, q accessRequest, wrong error) (*bucket, found, error) {
+func (az *authorizer) authorizeObject(ctx context.Context, who *iam.Principal, name string, q accessRequest, wrong error) (*bucket, found, error) {
 	for range maxMoves {
 		requested := q
-		b, err := s.authorizeAccess(ctx, who, name, &requested)
+		b, err := az.authorizeAccess(ctx, who, name, &requested)
 		if err == nil {
 			err = checkKey(q.key)
 		}
@@ -244,9 +253,9 @@ func (s *Service) authorizeObject(ctx context.Context, who *iam.Principal, name 
 		if err != nil {
 			return nil, found{}, err
 		}
-		f, err := s.findObject(ctx, b, q.key, q.version)
+		f, err := az.index.findObject(ctx, b, q.key, q.version)
 		if err != nil {
-			return nil, found{}, s.hideNotFound(ctx, who, b, q.key, err)
+			return nil, found{}, az.hideNotFound(ctx, who, b, q.key, err)
 		}
 		if requested.appliesTo(f) {
 			return b, f, nil
@@ -256,21 +265,21 @@ func (s *Service) authorizeObject(ctx context.Context, who *iam.Principal, name 
 		"A conflicting conditional operation is currently in progress against this resource. Please try again.").On(q.key)
 }
 
-func (s *Service) authorizeAccess(ctx context.Context, who *iam.Principal, name string, q *accessRequest) (*bucket, error) {
-	b, err := s.bucket(ctx, name)
+func (az *authorizer) authorizeAccess(ctx context.Context, who *iam.Principal, name string, q *accessRequest) (*bucket, error) {
+	b, err := az.catalog.bucket(ctx, name)
 	if err != nil {
 		if errs.KindOf(err) == errs.NotFound && !who.Anonymous {
 			r := iam.Request{Principal: *who, Action: q.action, Resource: arnPrefix + name, Context: q.context}
 			if q.key != "" {
 				r.Resource += "/" + q.key
 			}
-			if err := s.cfg.IAM.Authorize(ctx, r); err != nil {
+			if err := az.iam.Authorize(ctx, r); err != nil {
 				return nil, err
 			}
 		}
 		return nil, err
 	}
-	if err := s.evaluateAccess(ctx, who, b, q); err != nil {
+	if err := az.evaluateAccess(ctx, who, b, q); err != nil {
 		return nil, err
 	}
 	return b, nil
@@ -278,12 +287,42 @@ func (s *Service) authorizeAccess(ctx context.Context, who *iam.Principal, name 
 
 // hideNotFound replaces a not-found error by a refusal for principals that may not list the bucket. They must not learn
 // which keys exist.
-func (s *Service) hideNotFound(ctx context.Context, who *iam.Principal, b *bucket, key string, absence error) error {
+func (az *authorizer) hideNotFound(ctx context.Context, who *iam.Principal, b *bucket, key string, absence error) error {
 	if errs.KindOf(absence) != errs.NotFound {
 		return absence
 	}
-	if err := s.mayList(ctx, who, b, key); err != nil {
+	if err := az.mayList(ctx, who, b, key); err != nil {
 		return err
 	}
 	return absence
+}
+
+// authorizeBucketConfig is authorizeBucket, but reads the settings from the store. The cache may not have the latest change
+// of another node yet, and requests for configurations are rare enough for a read.
+func (az *authorizer) authorizeBucketConfig(ctx context.Context, who *iam.Principal, action, name string) (*bucket, error) {
+	az.catalog.cache.drop(name)
+	b, err := az.authorizeBucket(ctx, who, action, name, "")
+	if err == nil {
+		err = az.catalog.checkBucketExists(ctx, b)
+	}
+	return b, err
+}
+
+// withTags returns the condition keys of q with the tags of its object, for policies that have conditions on them.
+func (az *authorizer) withTags(ctx context.Context, b *bucket, q *accessRequest) (map[string][]string, error) {
+	f, err := q.find(ctx, az.index, b)
+	switch {
+	case err != nil && (errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Invalid):
+		return q.context, nil // there are no tags; the operation reports the error after the decision
+	case err != nil:
+		return nil, err
+	}
+	c := maps.Clone(q.context)
+	if c == nil {
+		c = map[string][]string{}
+	}
+	for i := 0; i+1 < len(f.Detail.Tags); i += 2 {
+		iam.AddTagCondition(c, existingTag, f.Detail.Tags[i], f.Detail.Tags[i+1])
+	}
+	return c, nil
 }

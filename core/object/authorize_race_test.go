@@ -42,14 +42,14 @@ func TestDecisionsAreAboutWhatIsRead(t *testing.T) {
 	var then func()
 	w := newWorld(t, func(c *object.Config) { c.IAM, c.Store = lists{c.IAM.(*rules)}, meanwhile{c.Store, &then} })
 	owner := object.ObjectWriter
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", Ownership: &owner})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", Ownership: &owner})
 	must(t, err)
 	put := func(acl string) {
 		data := []byte(acl)
 		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(len(data)), ACL: object.ACLInput{Canned: acl}})
 		must(t, err)
 	}
-	_, err = w.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "bobs"})
+	_, err = w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "bobs"})
 	must(t, err)
 	everything := object.ACLInput{Given: true, Grants: []object.Grant{{Permission: object.PermFullControl, Group: object.AllUsers}}}
 	for name, read := range map[string]func() error{

@@ -40,7 +40,7 @@ func TestPutAndGetBack(t *testing.T) {
 			}
 		}
 	}
-	u, err := w.UsageOf(ctx, alice, "bkt")
+	u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 	must(t, err)
 	total := 0
 	for _, n := range sizes {
@@ -53,7 +53,7 @@ func TestPutAndGetBack(t *testing.T) {
 		_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "dir/" + string(rune('a'+i))})
 		must(t, err)
 	}
-	if u, _ = w.UsageOf(ctx, alice, "bkt"); u != (object.Usage{}) {
+	if u, _ = w.Quotas.UsageOf(ctx, alice, "bkt"); u != (object.Usage{}) {
 		t.Errorf("usage after deletion %+v", u)
 	}
 	if _, _, err = w.get("bkt", "dir/a", ""); errs.ReasonOf(err) != object.NoSuchKey {
@@ -62,7 +62,7 @@ func TestPutAndGetBack(t *testing.T) {
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left after collection", left)
 	}
-	must(t, w.DeleteBucket(ctx, alice, "bkt"))
-	_, err = w.HeadBucket(ctx, alice, "bkt")
+	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+	_, err = w.Buckets.HeadBucket(ctx, alice, "bkt")
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 }

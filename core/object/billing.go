@@ -8,8 +8,8 @@ import (
 )
 
 // Payer returns who pays for requests to a bucket: "BucketOwner" or "Requester".
-func (s *Service) Payer(ctx context.Context, who iam.Principal, bucket string) (string, error) {
-	b, err := s.authorizeBucketConfig(ctx, &who, ConfigPayment.rule().get, bucket)
+func (s *ConfigService) Payer(ctx context.Context, who iam.Principal, bucket string) (string, error) {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, ConfigPayment.rule().get, bucket)
 	if err != nil {
 		return "", failed("object.Payer", bucket, err)
 	}
@@ -21,8 +21,8 @@ func (s *Service) Payer(ctx context.Context, who iam.Principal, bucket string) (
 
 // RequesterPays reports whether requests by other accounts than the owner must confirm that the requester pays. It returns
 // the owner's account, too. It does not authorize, and reads nothing from the store if the bucket is cached.
-func (s *Service) RequesterPays(ctx context.Context, bucket string) (owner string, pays bool) {
-	b, err := s.bucket(ctx, bucket)
+func (s *ConfigService) RequesterPays(ctx context.Context, bucket string) (owner string, pays bool) {
+	b, err := s.catalog.bucket(ctx, bucket)
 	if err != nil || !b.settings.requester {
 		return "", false
 	}
@@ -30,8 +30,8 @@ func (s *Service) RequesterPays(ctx context.Context, bucket string) (owner strin
 }
 
 // Acceleration returns the state of transfer acceleration: "Enabled", "Suspended", or "" if it was never set.
-func (s *Service) Acceleration(ctx context.Context, who iam.Principal, bucket string) (string, error) {
-	b, err := s.authorizeBucketConfig(ctx, &who, ConfigAcceleration.rule().get, bucket)
+func (s *ConfigService) Acceleration(ctx context.Context, who iam.Principal, bucket string) (string, error) {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, ConfigAcceleration.rule().get, bucket)
 	if err != nil {
 		return "", failed("object.Acceleration", bucket, err)
 	}
@@ -40,8 +40,8 @@ func (s *Service) Acceleration(ctx context.Context, who iam.Principal, bucket st
 
 // PutAcceleration sets the state of transfer acceleration. It does not make requests faster; neither does it at Amazon for
 // clients that use the usual endpoint.
-func (s *Service) PutAcceleration(ctx context.Context, who iam.Principal, bucket, status string) error {
-	if _, err := s.authorizeBucket(ctx, &who, ConfigAcceleration.rule().put, bucket, ""); err != nil {
+func (s *ConfigService) PutAcceleration(ctx context.Context, who iam.Principal, bucket, status string) error {
+	if _, err := s.access.authorizeBucket(ctx, &who, ConfigAcceleration.rule().put, bucket, ""); err != nil {
 		return failed("object.PutAcceleration", bucket, err)
 	}
 	if strings.Contains(bucket, ".") {

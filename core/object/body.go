@@ -4,23 +4,39 @@ import (
 	"context"
 	"errors"
 	"io"
+	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+// bodyStore verifies and stores bodies, and opens them again. It chooses between rows and blobs, and encrypts with the data
+// keys that it is given. It knows no principals.
+type bodyStore struct {
+	kv          kv.Store
+	blobs       *blobpool.Pool
+	leases      *bloblease.Table
+	log         *slog.Logger
+	inlineLimit int
+	blobSize    int64
+	maxUploads  int
+	pools       bodyPools
+}
+
 // openBody opens length bytes of r's body, beginning at offset. If the body is in blobs, the collector keeps them until the
 // body is closed. The body remains readable after ctx has ended, since the response may be sent later.
-func (s *Service) openBody(ctx context.Context, b *bucket, key string, r *record, m *rows.Manifest, data *kms.DataKey, offset, length int64) (Body, error) {
+func (bs *bodyStore) openBody(ctx context.Context, b *bucket, key string, r *record, m *rows.Manifest, data *kms.DataKey, offset, length int64) (Body, error) {
 	switch {
 	case r.Is(rows.FlagInRecord):
 		return openInline(r, r.Detail.Body, data, offset, length)
 	case r.Is(rows.FlagInline):
-		v, err := kv.Peek(ctx, s.kv, b.shards.Of(key), rows.BodyKey(b.ID, key, r.ID))
+		v, err := kv.Peek(ctx, bs.kv, b.shards.Of(key), rows.BodyKey(b.ID, key, r.ID))
 		if errors.Is(err, kv.ErrNotFound) {
 			return nil, errMoved
 		} else if err != nil {
@@ -30,10 +46,10 @@ func (s *Service) openBody(ctx context.Context, b *bucket, key string, r *record
 	case length == 0:
 		return &memoryBody{}, nil
 	case r.Is(rows.FlagEncrypted):
-		return s.openEncrypted(ctx, readerKey{b.ID, r.OriginalKey(key), r.ID}, r, m, data, offset, length)
+		return bs.openEncrypted(ctx, r.read(b, key), r, m, data, offset, length)
 	}
-	body := &blobBody{s: s, ctx: context.WithoutCancel(ctx), reader: readerKey{b.ID, r.OriginalKey(key), r.ID}, left: length}
-	s.leases.acquire(body.reader.leases()...)
+	body := &blobBody{bodies: bs, ctx: context.WithoutCancel(ctx), reader: r.read(b, key), left: length}
+	bs.leases.AcquireRead(body.reader)
 	var err error
 	if r.Is(rows.FlagManifest) {
 		body.manifest = m
@@ -88,9 +104,9 @@ func (m *memoryBody) Close() error { return nil }
 
 // blobBody reads the blobs of a body one after the other. It must not be used by several goroutines at once.
 type blobBody struct {
-	s      *Service
+	bodies *bodyStore
 	ctx    context.Context
-	reader readerKey
+	reader bloblease.Read
 	closed bool
 	left   int64 // bytes that remain to be returned
 
@@ -176,7 +192,7 @@ func (b *blobBody) advance() error {
 			b.skip -= ref.Size
 			continue
 		}
-		r, err := b.s.blobs.Open(b.ctx, ref)
+		r, err := b.bodies.blobs.Open(b.ctx, ref)
 		if err != nil {
 			return err
 		}
@@ -265,7 +281,7 @@ func (b *blobBody) WriteTo(w io.Writer) (int64, error) {
 	return done, nil
 }
 
-func (b *blobBody) failed(err error) error { return failed("object.Get", b.reader.key, err) }
+func (b *blobBody) failed(err error) error { return failed("object.Get", b.reader.Key, err) }
 
 func (b *blobBody) release() {
 	if b.buffer != nil {
@@ -282,6 +298,26 @@ func (b *blobBody) Close() error {
 	b.closed = true
 	b.release()
 	err := b.closeCurrent()
-	b.s.leases.release(b.reader.leases()...)
+	b.bodies.leases.ReleaseRead(b.reader)
 	return err
+}
+
+// dropBlobs deletes the blobs of a body that will not be committed. If that fails, they are orphans, which the collector
+// deletes later.
+func (bs *bodyStore) dropBlobs(ctx context.Context, refs []blobref.Ref) {
+	if len(refs) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+	defer cancel()
+	if err := bs.blobs.Delete(ctx, refs...); err != nil {
+		bs.log.Warn("removing the blobs of a failed upload", "blobs", len(refs), "err", err)
+	}
+}
+
+// dropUnlessCommitted deletes blobs after a failed commit, unless the commit may have succeeded.
+func (bs *bodyStore) dropUnlessCommitted(ctx context.Context, err error, refs []blobref.Ref) {
+	if outcomeKnown(err) {
+		bs.dropBlobs(ctx, refs)
+	}
 }

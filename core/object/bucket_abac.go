@@ -17,8 +17,8 @@ import (
 // buckets".
 
 // ABAC reports whether attribute-based access control is enabled for a bucket.
-func (s *Service) ABAC(ctx context.Context, who iam.Principal, bucket string) (bool, error) {
-	b, err := s.authorizeBucketConfig(ctx, &who, ConfigABAC.rule().get, bucket)
+func (s *BucketService) ABAC(ctx context.Context, who iam.Principal, bucket string) (bool, error) {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, ConfigABAC.rule().get, bucket)
 	if err != nil {
 		return false, failed("object.ABAC", bucket, err)
 	}
@@ -26,22 +26,22 @@ func (s *Service) ABAC(ctx context.Context, who iam.Principal, bucket string) (b
 }
 
 // SetABAC enables or disables attribute-based access control for a bucket.
-func (s *Service) SetABAC(ctx context.Context, who iam.Principal, bucket string, on bool) error {
-	b, err := s.authorizeBucket(ctx, &who, ConfigABAC.rule().put, bucket, "")
+func (s *BucketService) SetABAC(ctx context.Context, who iam.Principal, bucket string, on bool) error {
+	b, err := s.access.authorizeBucket(ctx, &who, ConfigABAC.rule().put, bucket, "")
 	if err == nil {
 		var data []byte
 		if on {
 			data = []byte("Enabled")
 		}
-		err = s.writeBucketConfig(ctx, b, ConfigABAC, data, nil)
+		err = s.catalog.writeBucketConfig(ctx, b, ConfigABAC, data, nil)
 	}
 	return failed("object.SetABAC", bucket, err)
 }
 
 // withoutABAC returns an error if ABAC is enabled for the bucket. Otherwise it adds the condition to the batch that this
 // does not change before the commit. Changes of the bucket's tags that ABAC forbids need it.
-func (s *Service) withoutABAC(ctx context.Context, b *bucket, removal bool, batch *kv.Batch) error {
-	now, _, err := s.readBucketByName(ctx, b.Name)
+func (s *BucketService) withoutABAC(ctx context.Context, b *bucket, removal bool, batch *kv.Batch) error {
+	now, _, err := s.catalog.readBucketByName(ctx, b.Name)
 	if err != nil {
 		return err
 	}

@@ -8,14 +8,33 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/iam/policy"
+	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/object/notify"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
+
+// ConfigService reads, validates and writes the configuration of buckets, such as policies, versioning and lifecycle rules,
+// and the public access blocks of accounts.
+type ConfigService struct {
+	kv                kv.Store
+	catalog           *catalog
+	access            *authorizer
+	iam               Authority
+	kms               *kms.Service
+	notifier          *notify.Sender
+	replication       *replication.Worker
+	dialect           *compat.Dialect
+	defaultEncryption EncryptionMethod
+	minimumTransition string
+}
 
 // BucketConfig is a kind of bucket configuration: one document that is put, read and deleted as a whole.
 type BucketConfig uint8
@@ -36,7 +55,7 @@ const (
 	ConfigWebsite      BucketConfig = 23 // Website, as JSON
 	ConfigLogging      BucketConfig = 24 // Logging, as JSON
 	ConfigNotification BucketConfig = 25 // Notifications, as JSON
-	ConfigReplication  BucketConfig = 26 // replicationConfig, as JSON
+	ConfigReplication  BucketConfig = 26 // replication.StoredConfig, as JSON
 	ConfigABAC         BucketConfig = 27 // "Enabled", or absent
 )
 
@@ -95,7 +114,7 @@ type bucketConfigs struct {
 	website   *bucketconfig.Website
 	logging   *Logging
 	notify    *bucketconfig.Notifications
-	replicate *replicationConfig
+	replicate *replication.StoredConfig
 	abac      bool // policies see the bucket's tags
 }
 
@@ -131,7 +150,7 @@ func (st *bucketConfigs) parse(k BucketConfig, data []byte) error {
 	case ConfigABAC:
 		st.abac = string(data) == "Enabled"
 	case ConfigReplication:
-		st.replicate, err = parseJSON[*replicationConfig](data)
+		st.replicate, err = parseJSON[*replication.StoredConfig](data)
 	case ConfigNotification:
 		st.notify, err = bucketconfig.ParseNotifications(data)
 	case ConfigLogging:
@@ -202,8 +221,8 @@ func readConfigs(view kv.View, name string, id rows.BucketID) (*bucketConfigs, e
 var noSettings bucketConfigs
 
 // BucketConfig returns a document of a bucket.
-func (s *Service) BucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig) ([]byte, error) {
-	b, err := s.authorizeBucketConfig(ctx, &who, k.rule().get, bucket)
+func (s *ConfigService) BucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig) ([]byte, error) {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, k.rule().get, bucket)
 	if err == nil {
 		err = ownPolicy(&who, b, k)
 	}
@@ -214,13 +233,13 @@ func (s *Service) BucketConfig(ctx context.Context, who iam.Principal, bucket st
 		return nil, failed("object.BucketConfig", bucket, err)
 	}
 	if k == ConfigPolicy {
-		return []byte(s.cfg.IAM.WithPresentNames(string(b.settings.docs[k]), b.settings.named)), nil
+		return []byte(s.iam.WithPresentNames(string(b.settings.docs[k]), b.settings.named)), nil
 	}
 	return b.settings.docs[k], nil
 }
 
 // readConfig returns a document of a bucket, parsed. The caller may modify it.
-func readConfig[T any](ctx context.Context, s *Service, who iam.Principal, bucket string, k BucketConfig, parse func([]byte) (T, error)) (c T, err error) {
+func readConfig[T any](ctx context.Context, s *ConfigService, who iam.Principal, bucket string, k BucketConfig, parse func([]byte) (T, error)) (c T, err error) {
 	data, err := s.BucketConfig(ctx, who, bucket, k)
 	if err == nil {
 		c, err = parse(data)
@@ -234,7 +253,7 @@ func parseJSON[T any](data []byte) (c T, err error) {
 }
 
 // putJSON is PutBucketConfig for a document that is stored as JSON.
-func (s *Service) putJSON(ctx context.Context, who iam.Principal, bucket string, k BucketConfig, c any) error {
+func (s *ConfigService) putJSON(ctx context.Context, who iam.Principal, bucket string, k BucketConfig, c any) error {
 	data, err := json.Marshal(c)
 	if err != nil {
 		return failed("object.PutBucketConfig", bucket, err)
@@ -243,12 +262,12 @@ func (s *Service) putJSON(ctx context.Context, who iam.Principal, bucket string,
 }
 
 // PutBucketConfig adds or replaces a document of a bucket.
-func (s *Service) PutBucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig, data []byte) error {
+func (s *ConfigService) PutBucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig, data []byte) error {
 	return failed("object.PutBucketConfig", bucket, s.putBucketConfig(ctx, &who, bucket, k, data))
 }
 
-func (s *Service) putBucketConfig(ctx context.Context, who *iam.Principal, name string, k BucketConfig, data []byte) error {
-	b, err := s.authorizeBucket(ctx, who, k.rule().put, name, "")
+func (s *ConfigService) putBucketConfig(ctx context.Context, who *iam.Principal, name string, k BucketConfig, data []byte) error {
+	b, err := s.access.authorizeBucket(ctx, who, k.rule().put, name, "")
 	if err == nil {
 		err = ownPolicy(who, b, k)
 	}
@@ -264,135 +283,19 @@ func (s *Service) putBucketConfig(ctx context.Context, who *iam.Principal, name 
 	if err := new(bucketConfigs).parse(k, data); err != nil {
 		return errs.New(errs.Invalid, InvalidArgument, "The configuration is not valid")
 	}
-	return s.writeBucketConfig(ctx, b, k, data, nil)
+	return s.catalog.writeBucketConfig(ctx, b, k, data, nil)
 }
 
 // DeleteBucketConfig deletes a document of a bucket. It succeeds if there is none.
-func (s *Service) DeleteBucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig) error {
-	b, err := s.authorizeBucket(ctx, &who, k.rule().del, bucket, "")
+func (s *ConfigService) DeleteBucketConfig(ctx context.Context, who iam.Principal, bucket string, k BucketConfig) error {
+	b, err := s.access.authorizeBucket(ctx, &who, k.rule().del, bucket, "")
 	if err == nil {
 		err = ownPolicy(&who, b, k)
 	}
 	if err == nil {
-		err = s.writeBucketConfig(ctx, b, k, nil, nil)
+		err = s.catalog.writeBucketConfig(ctx, b, k, nil, nil)
 	}
 	return failed("object.DeleteBucketConfig", bucket, err)
-}
-
-// authorizeBucketConfig is authorizeBucket, but reads the settings from the store. The cache may not have the latest change
-// of another node yet, and requests for configurations are rare enough for a read.
-func (s *Service) authorizeBucketConfig(ctx context.Context, who *iam.Principal, action, name string) (*bucket, error) {
-	s.buckets.drop(name)
-	b, err := s.authorizeBucket(ctx, who, action, name, "")
-	if err == nil {
-		err = s.checkBucketExists(ctx, b)
-	}
-	return b, err
-}
-
-// writeBucketConfig writes a document, or deletes it if data is nil. It returns an error if the bucket no longer exists, or if
-// allowed refuses the current settings.
-func (s *Service) writeBucketConfig(ctx context.Context, b *bucket, k BucketConfig, data []byte, allowed func(*bucketConfigs) error) error {
-	for {
-		now, rev, err := s.reread(ctx, b)
-		if err != nil {
-			return err
-		}
-		var batch kv.Batch
-		batch.IfRevision(rows.NameKey(b.Name), rev.name)
-		if allowed != nil {
-			if err := allowed(now.settings); err != nil {
-				return err
-			}
-			for i, k := range decisive {
-				if rev.decisive[i] == 0 {
-					batch.IfAbsent(configKey(b.Name, k))
-				} else {
-					batch.IfRevision(configKey(b.Name, k), rev.decisive[i])
-				}
-			}
-		}
-		if data == nil {
-			batch.Delete(configKey(b.Name, k))
-		} else {
-			batch.Put(configKey(b.Name, k), encodeConfig(b.ID, data))
-		}
-		if k == ConfigLifecycle {
-			noteLifecycle(&batch, b, data != nil)
-		}
-		_, err = s.kv.Commit(ctx, kv.Control, &batch)
-		s.buckets.drop(b.Name)
-		if !errors.Is(err, kv.ErrConditionFailed) {
-			return err
-		}
-	}
-}
-
-// reread reads the current data of a bucket from the control shard. It returns an error if the bucket was deleted, even if
-// there is a new one of the same name.
-func (s *Service) reread(ctx context.Context, b *bucket) (*bucket, revisions, error) {
-	now, rev, err := s.readBucketByName(ctx, b.Name)
-	if err == nil && now.ID != b.ID {
-		err = noSuchBucket(b.Name)
-	}
-	if err == nil {
-		err = s.checkBucketExists(ctx, b)
-	}
-	return now, rev, err
-}
-
-// decisive are the settings that other settings are checked against.
-var decisive = [...]BucketConfig{ConfigPublicAccess, ConfigACL, ConfigOwnership}
-
-// revisions are the revisions of the rows that a change of settings is conditioned on; 0 means that there is no row.
-type revisions struct {
-	name     kv.Index
-	decisive [len(decisive)]kv.Index
-}
-
-// readBucketByName reads all data that the control shard has of a bucket, in one snapshot.
-func (s *Service) readBucketByName(ctx context.Context, name string) (*bucket, revisions, error) {
-	var rev revisions
-	view, err := s.kv.View(ctx, kv.Control)
-	if err != nil {
-		return nil, rev, err
-	}
-	defer view.Close()
-	v, err := view.Get(rows.NameKey(name))
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, rev, noSuchBucket(name)
-	} else if err != nil {
-		return nil, rev, err
-	}
-	rev.name = v.Revision
-	var rec rows.Bucket
-	if err := rows.Decode(v.Data, &rec); err != nil {
-		return nil, rev, err
-	}
-	b := &bucket{Bucket: toBucket(&rec, name)}
-	if b.settings, err = readConfigs(view, name, b.ID); err != nil {
-		return nil, rev, err
-	}
-	account, err := readAccountAccess(view, b.Owner.AccountID)
-	if err != nil {
-		return nil, rev, err
-	}
-	if b.settings == nil && account == (bucketconfig.PublicAccessBlock{}) {
-		b.settings = &noSettings
-		return b, rev, nil
-	}
-	if b.settings == nil {
-		b.settings = &bucketConfigs{}
-	}
-	b.settings.access = b.settings.access.With(account)
-	for i, k := range decisive {
-		if v, err := view.Get(configKey(name, k)); err == nil {
-			rev.decisive[i] = v.Revision
-		} else if !errors.Is(err, kv.ErrNotFound) {
-			return nil, rev, err
-		}
-	}
-	return b, rev, nil
 }
 
 // deleteConfigs adds the deletion of all settings of a deleted bucket to a batch.

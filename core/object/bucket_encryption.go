@@ -57,14 +57,14 @@ func (e *envelope) checkUnchanged(then, now BucketEncryption) error {
 
 // BucketEncryption returns the default encryption of a bucket. For a bucket without one, that is the server's default. If
 // the server does not encrypt by default, it returns a not-found error.
-func (s *Service) BucketEncryption(ctx context.Context, who iam.Principal, bucket string) (BucketEncryption, error) {
-	b, err := s.authorizeBucket(ctx, &who, actGetEncryption, bucket, "")
+func (s *ConfigService) BucketEncryption(ctx context.Context, who iam.Principal, bucket string) (BucketEncryption, error) {
+	b, err := s.access.authorizeBucket(ctx, &who, actGetEncryption, bucket, "")
 	if err == nil {
-		b, err = s.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
+		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
 	}
 	var e BucketEncryption
 	if err == nil {
-		if e = b.Encryption.or(s.cfg.DefaultEncryption); e.Method == EncryptNone {
+		if e = b.Encryption.or(s.defaultEncryption); e.Method == EncryptNone {
 			err = errs.New(errs.NotFound, NoSuchEncryption, "The server side encryption configuration was not found")
 		}
 	}
@@ -75,12 +75,12 @@ func (s *Service) BucketEncryption(ctx context.Context, who iam.Principal, bucke
 }
 
 // PutBucketEncryption sets the default encryption of a bucket; the zero value deletes it. Existing objects do not change.
-func (s *Service) PutBucketEncryption(ctx context.Context, who iam.Principal, bucket string, e BucketEncryption) error {
+func (s *ConfigService) PutBucketEncryption(ctx context.Context, who iam.Principal, bucket string, e BucketEncryption) error {
 	return failed("object.PutBucketEncryption", bucket, s.putBucketEncryption(ctx, &who, bucket, e))
 }
 
-func (s *Service) putBucketEncryption(ctx context.Context, who *iam.Principal, name string, e BucketEncryption) error {
-	b, err := s.authorizeBucket(ctx, who, actPutEncryption, name, "")
+func (s *ConfigService) putBucketEncryption(ctx context.Context, who *iam.Principal, name string, e BucketEncryption) error {
+	b, err := s.access.authorizeBucket(ctx, who, actPutEncryption, name, "")
 	if err != nil {
 		return err
 	}
@@ -89,16 +89,16 @@ func (s *Service) putBucketEncryption(ctx context.Context, who *iam.Principal, n
 		return invalidArgument("A bucket cannot have a customer's key")
 	case e.KeyID != "" && !e.Method.usesKMS():
 		return invalidArgument("a KMSMasterKeyID is not applicable if the default sse algorithm is not aws:kms or aws:kms:dsse")
-	case e.Method != EncryptNone && s.cfg.Keys == nil:
+	case e.Method != EncryptNone && s.kms == nil:
 		return errs.New(errs.NotImplemented, "", "There is no key service")
 	}
-	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		setBucketEncryption(p, e)
 		batch.Put(b.stateRow, rows.Encode(p))
 		return nil
 	})
-	s.buckets.drop(name)
+	s.catalog.cache.drop(name)
 	return err
 }
 

@@ -3,7 +3,6 @@ package object
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"regexp"
 	"slices"
 
@@ -15,19 +14,19 @@ import (
 )
 
 // PublicAccess returns the public access block of a bucket.
-func (s *Service) PublicAccess(ctx context.Context, who iam.Principal, bucket string) (bucketconfig.PublicAccessBlock, error) {
+func (s *ConfigService) PublicAccess(ctx context.Context, who iam.Principal, bucket string) (bucketconfig.PublicAccessBlock, error) {
 	return readConfig(ctx, s, who, bucket, ConfigPublicAccess, parseJSON[bucketconfig.PublicAccessBlock])
 }
 
 // PutPublicAccess sets the public access block of a bucket.
-func (s *Service) PutPublicAccess(ctx context.Context, who iam.Principal, bucket string, p bucketconfig.PublicAccessBlock) error {
+func (s *ConfigService) PutPublicAccess(ctx context.Context, who iam.Principal, bucket string, p bucketconfig.PublicAccessBlock) error {
 	return s.putJSON(ctx, who, bucket, ConfigPublicAccess, p)
 }
 
 // PolicyIsPublic reports whether the policy of a bucket grants something to everyone.
-func (s *Service) PolicyIsPublic(ctx context.Context, who iam.Principal, bucket string) (bool, error) {
-	b, err := s.authorizeBucketConfig(ctx, &who, actGetPolicyStatus, bucket)
-	if err == nil && s.cfg.Dialect.PolicyStatusOfACL {
+func (s *ConfigService) PolicyIsPublic(ctx context.Context, who iam.Principal, bucket string) (bool, error) {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, actGetPolicyStatus, bucket)
+	if err == nil && s.dialect.PolicyStatusOfACL {
 		return b.settings.public || b.settings.ownership.aclsEnabled() && b.settings.acl.public(), nil
 	}
 	if err == nil && b.settings.policy == nil {
@@ -51,8 +50,8 @@ func ownPolicy(who *iam.Principal, b *bucket, k BucketConfig) error {
 }
 
 // putPolicy stores a policy. It must be well-formed, must be about b, and must not be public if public policies are blocked.
-func (s *Service) putPolicy(ctx context.Context, b *bucket, data []byte) error {
-	d := &s.cfg.Dialect
+func (s *ConfigService) putPolicy(ctx context.Context, b *bucket, data []byte) error {
+	d := s.dialect
 	doc, err := policy.ParseLeniently(data, policy.Resource,
 		policy.Lenience{Tenants: d.TenantPrincipals, NoResource: d.StatementsWithoutResource, SameSids: d.RepeatedSids})
 	if err != nil {
@@ -63,12 +62,12 @@ func (s *Service) putPolicy(ctx context.Context, b *bucket, data []byte) error {
 			return err
 		}
 	}
-	ids, err := json.Marshal(s.cfg.IAM.Named(ctx, doc))
+	ids, err := json.Marshal(s.iam.Named(ctx, doc))
 	if err != nil {
 		return err
 	}
 	data = slices.Concat(data, []byte{0}, ids) // no document has a NUL
-	return s.writeBucketConfig(ctx, b, ConfigPolicy, data, func(st *bucketConfigs) error {
+	return s.catalog.writeBucketConfig(ctx, b, ConfigPolicy, data, func(st *bucketConfigs) error {
 		if st.access.BlockPublicPolicy && doc.Public() {
 			return errs.New(errs.Denied, iam.AccessDenied, "Access Denied").On(b.Name)
 		}
@@ -102,25 +101,6 @@ func (b *bucket) policyFor(who *iam.Principal, action string) *policy.Document {
 	return st.policy
 }
 
-// withTags returns the condition keys of q with the tags of its object, for policies that have conditions on them.
-func (s *Service) withTags(ctx context.Context, b *bucket, q *accessRequest) (map[string][]string, error) {
-	f, err := q.find(ctx, s, b)
-	switch {
-	case err != nil && (errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Invalid):
-		return q.context, nil // there are no tags; the operation reports the error after the decision
-	case err != nil:
-		return nil, err
-	}
-	c := maps.Clone(q.context)
-	if c == nil {
-		c = map[string][]string{}
-	}
-	for i := 0; i+1 < len(f.Detail.Tags); i += 2 {
-		iam.AddTagCondition(c, existingTag, f.Detail.Tags[i], f.Detail.Tags[i+1])
-	}
-	return c, nil
-}
-
 // requestTags returns the condition keys for the tags in a request.
 func requestTags(tags []tagging.Tag) map[string][]string {
 	if len(tags) == 0 {
@@ -134,13 +114,4 @@ func requestTags(tags []tagging.Tag) map[string][]string {
 	}
 	c["s3:requestobjecttagkeys"] = names
 	return c
-}
-
-// Owner returns the owner of a bucket. Front ends use it to check the account that a client expects. It does not authorize.
-func (s *Service) Owner(ctx context.Context, name string) (Owner, error) {
-	b, err := s.bucket(ctx, name)
-	if err != nil {
-		return Owner{}, failed("object.Owner", name, err)
-	}
-	return b.Owner, nil
 }

@@ -26,7 +26,7 @@ func TestBucketNames(t *testing.T) {
 		{"xn--abc", false}, {"sthree-x", false}, {"amzn-s3-demo-x", false}, {"abc-s3alias", false}, {"abc--ol-s3", false}, {"abc--x-s3", false},
 		{"abc.mrap", false}, {"abc--table-s3", false}, {"a/b", false}, {"abc\x00", false},
 	} {
-		_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: c.name})
+		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: c.name})
 		if c.good && err != nil {
 			t.Errorf("%q: %v", c.name, err)
 		} else if !c.good {
@@ -41,19 +41,19 @@ func TestNewBucketsAreBlocked(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.BlockPublic = true })
 	writer := object.ObjectWriter
 	in := object.CreateBucketInput{Name: "blocked", Ownership: &writer, ACL: object.ACLInput{Canned: "public-read"}}
-	_, err := w.CreateBucket(ctx, alice, in)
+	_, err := w.Buckets.CreateBucket(ctx, alice, in)
 	wantErr(t, err, errs.Invalid, object.InvalidPublicACL)
 	for _, in.ACL.Canned = range []string{"private", ""} {
-		_, err = w.CreateBucket(ctx, alice, in)
+		_, err = w.Buckets.CreateBucket(ctx, alice, in)
 		must(t, err)
 	}
-	block, err := w.PublicAccess(ctx, alice, "blocked")
+	block, err := w.Configs.PublicAccess(ctx, alice, "blocked")
 	must(t, err)
 	if block != (bucketconfig.PublicAccessBlock{BlockPublicACLs: true, IgnorePublicACLs: true, BlockPublicPolicy: true, RestrictPublicBuckets: true}) {
 		t.Errorf("block = %+v", block)
 	}
 	in.ACL.Canned = "public-read"
-	_, err = w.CreateBucket(ctx, alice, in)
+	_, err = w.Buckets.CreateBucket(ctx, alice, in)
 	wantErr(t, err, errs.Invalid, object.InvalidPublicACL)
 }
 
@@ -64,62 +64,62 @@ func outside(c *object.Config) { c.Region = "eu-west-1" }
 func TestRecreateBucket(t *testing.T) {
 	w := newWorld(t)
 	writer := object.ObjectWriter
-	first, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again", Ownership: &writer, ACL: object.ACLInput{Canned: "public-read"}})
+	first, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again", Ownership: &writer, ACL: object.ACLInput{Canned: "public-read"}})
 	must(t, err)
 	w.put("again", "k", []byte("v"))
-	again, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again"})
+	again, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again"})
 	must(t, err)
 	if again.ID != first.ID {
 		t.Errorf("made anew: %+v", again)
 	}
-	acl, err := w.BucketACL(ctx, alice, "again")
+	acl, err := w.Configs.BucketACL(ctx, alice, "again")
 	must(t, err)
 	if len(acl.Grants) != 1 || acl.Grants[0].Permission != object.PermFullControl {
 		t.Errorf("list after the second creation: %+v", acl)
 	}
-	if o, err := w.Ownership(ctx, alice, "again"); err != nil || o != object.ObjectWriter {
+	if o, err := w.Configs.Ownership(ctx, alice, "again"); err != nil || o != object.ObjectWriter {
 		t.Errorf("ownership %v, %v", o, err)
 	}
-	_, err = w.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "again"})
+	_, err = w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "again"})
 	wantErr(t, err, errs.Exists, object.BucketExists)
 }
 
 func TestBuckets(t *testing.T) {
 	w := newWorld(t, outside)
-	b, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one", Region: "eu-west-1", Tags: []tagging.Tag{{Key: "k", Value: "v"}}})
+	b, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one", Region: "eu-west-1", Tags: []tagging.Tag{{Key: "k", Value: "v"}}})
 	must(t, err)
 	if b.Owner.AccountID != alice.AccountID || b.Owner.CanonicalID != alice.CanonicalID || time.Since(b.Created) > time.Minute || b.ID == 0 {
 		t.Errorf("%+v", b)
 	}
-	_, err = w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one"})
+	_, err = w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one"})
 	wantErr(t, err, errs.Exists, object.BucketOwned)
-	_, err = w.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "one"})
+	_, err = w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "one"})
 	wantErr(t, err, errs.Exists, object.BucketExists)
-	h, err := w.HeadBucket(ctx, alice, "one")
+	h, err := w.Buckets.HeadBucket(ctx, alice, "one")
 	if err != nil || h.Region != "eu-west-1" || h.ID != b.ID {
 		t.Errorf("%+v %v", h, err)
 	}
-	_, err = w.HeadBucket(ctx, bob, "one")
+	_, err = w.Buckets.HeadBucket(ctx, bob, "one")
 	wantErr(t, err, errs.Denied, "AccessDenied")
-	_, err = w.HeadBucket(ctx, alice, "other")
+	_, err = w.Buckets.HeadBucket(ctx, alice, "other")
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
-	wantErr(t, w.DeleteBucket(ctx, bob, "one"), errs.Denied, "AccessDenied")
-	wantErr(t, w.DeleteBucket(ctx, alice, "other"), errs.NotFound, object.NoSuchBucket)
+	wantErr(t, w.Buckets.DeleteBucket(ctx, bob, "one"), errs.Denied, "AccessDenied")
+	wantErr(t, w.Buckets.DeleteBucket(ctx, alice, "other"), errs.NotFound, object.NoSuchBucket)
 
 	w.put("one", "key", nil)
-	wantErr(t, w.DeleteBucket(ctx, alice, "one"), errs.Conflict, object.BucketNotEmpty)
-	must(t, w.SetVersioning(ctx, alice, "one", object.VersioningEnabled))
+	wantErr(t, w.Buckets.DeleteBucket(ctx, alice, "one"), errs.Conflict, object.BucketNotEmpty)
+	must(t, w.Configs.SetVersioning(ctx, alice, "one", object.VersioningEnabled))
 	del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "one", Key: "key"})
 	must(t, err)
-	wantErr(t, w.DeleteBucket(ctx, alice, "one"), errs.Conflict, object.BucketNotEmpty)
+	wantErr(t, w.Buckets.DeleteBucket(ctx, alice, "one"), errs.Conflict, object.BucketNotEmpty)
 	for _, v := range []string{"null", del.VersionID} {
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "one", Key: "key", VersionID: v})
 		must(t, err)
 	}
-	must(t, w.DeleteBucket(ctx, alice, "one"))
+	must(t, w.Buckets.DeleteBucket(ctx, alice, "one"))
 
 	// A new bucket with the same name has nothing of the deleted one.
-	b2, err := w.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "one"})
+	b2, err := w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "one"})
 	must(t, err)
 	if b2.ID == b.ID || b2.Versioning != object.VersioningOff || b2.Tags != nil {
 		t.Errorf("%+v", b2)
@@ -130,16 +130,16 @@ func TestDeleteBucketGivesUploadsUp(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
 	for i := range 3 {
-		u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: fmt.Sprint(i)})
+		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: fmt.Sprint(i)})
 		must(t, err)
 		for n := range 4 {
-			_, err = w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: fmt.Sprint(i), UploadID: u.UploadID, PartNumber: n + 1,
+			_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: fmt.Sprint(i), UploadID: u.UploadID, PartNumber: n + 1,
 				Body: bytes.NewReader(make([]byte, 2*blobSize)), Size: 2 * blobSize})
 			must(t, err)
 		}
 	}
-	must(t, w.DeleteBucket(ctx, alice, "bkt"))
-	entries, err := w.Due(ctx, time.Now().Add(time.Minute), 100)
+	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+	entries, err := w.Collector.Due(ctx, time.Now().Add(time.Minute), 100)
 	must(t, err)
 	refs := 0
 	for _, e := range entries {
@@ -149,7 +149,7 @@ func TestDeleteBucketGivesUploadsUp(t *testing.T) {
 		t.Errorf("%d blobs named to the collector", refs)
 	}
 	w.bucket("bkt")
-	page, err := w.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
+	page, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
 	if err != nil || len(page.Uploads) != 0 {
 		t.Errorf("%+v %v", page, err)
 	}
@@ -163,18 +163,18 @@ func TestBucketLimit(t *testing.T) {
 	for round := range 3 {
 		w.bucket("b-1")
 		w.bucket("b-2")
-		_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "b-3"})
+		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "b-3"})
 		wantErr(t, err, errs.Limit, object.TooManyBuckets)
-		_, err = w.CreateBucket(ctx, bob, object.CreateBucketInput{Name: fmt.Sprint("bobs-", round%2)})
+		_, err = w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: fmt.Sprint("bobs-", round%2)})
 		if round < 2 {
 			must(t, err)
 		} else {
 			wantErr(t, err, errs.Exists, object.BucketOwned)
 		}
-		must(t, w.DeleteBucket(ctx, alice, "b-1"))
-		must(t, w.DeleteBucket(ctx, alice, "b-2"))
+		must(t, w.Buckets.DeleteBucket(ctx, alice, "b-1"))
+		must(t, w.Buckets.DeleteBucket(ctx, alice, "b-2"))
 	}
-	_, err := w.HeadBucket(ctx, alice, "b-3")
+	_, err := w.Buckets.HeadBucket(ctx, alice, "b-3")
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 }
 
@@ -185,10 +185,10 @@ func TestListBuckets(t *testing.T) {
 		if i%2 == 1 {
 			in.Region = "eu-west-1"
 		}
-		_, err := w.CreateBucket(ctx, alice, in)
+		_, err := w.Buckets.CreateBucket(ctx, alice, in)
 		must(t, err)
 	}
-	_, err := w.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "aaz"})
+	_, err := w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "aaz"})
 	must(t, err)
 	for _, c := range []struct {
 		in   object.ListBucketsInput
@@ -208,7 +208,7 @@ func TestListBuckets(t *testing.T) {
 		{object.ListBucketsInput{Region: "us-east-1", Max: 2}, "aaa abc", "abc"},
 		{object.ListBucketsInput{Prefix: "x"}, "", ""},
 	} {
-		page, err := w.ListBuckets(ctx, alice, c.in)
+		page, err := w.Buckets.ListBuckets(ctx, alice, c.in)
 		must(t, err)
 		var names []string
 		for _, b := range page.Buckets {
@@ -218,30 +218,30 @@ func TestListBuckets(t *testing.T) {
 			t.Errorf("%+v: got %v next %q, want %s next %q", c.in, names, page.Next, c.want, c.next)
 		}
 	}
-	_, err = w.ListBuckets(ctx, alice, object.ListBucketsInput{Max: -1})
+	_, err = w.Buckets.ListBuckets(ctx, alice, object.ListBucketsInput{Max: -1})
 	wantErr(t, err, errs.Invalid, object.InvalidArgument)
 }
 
 func TestBucketTags(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
-	_, err := w.BucketTagging(ctx, alice, "bkt")
+	_, err := w.Buckets.BucketTagging(ctx, alice, "bkt")
 	wantErr(t, err, errs.NotFound, object.NoSuchTagSet)
 	want := []tagging.Tag{{Key: "z", Value: "1"}, {Key: "a", Value: ""}}
-	must(t, w.PutBucketTagging(ctx, alice, "bkt", want))
-	got, err := w.BucketTagging(ctx, alice, "bkt")
+	must(t, w.Buckets.PutBucketTagging(ctx, alice, "bkt", want))
+	got, err := w.Buckets.BucketTagging(ctx, alice, "bkt")
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("%v %v", got, err)
 	}
-	page, err := w.ListBuckets(ctx, alice, object.ListBucketsInput{})
+	page, err := w.Buckets.ListBuckets(ctx, alice, object.ListBucketsInput{})
 	if err != nil || len(page.Buckets[0].Tags) != 2 {
 		t.Errorf("%+v %v", page, err)
 	}
-	must(t, w.DeleteBucketTagging(ctx, alice, "bkt"))
-	_, err = w.BucketTagging(ctx, alice, "bkt")
+	must(t, w.Buckets.DeleteBucketTagging(ctx, alice, "bkt"))
+	_, err = w.Buckets.BucketTagging(ctx, alice, "bkt")
 	wantErr(t, err, errs.NotFound, object.NoSuchTagSet)
-	wantErr(t, w.PutBucketTagging(ctx, alice, "bkt", make([]tagging.Tag, 51)), errs.Invalid, object.BadRequest)
-	_, err = w.BucketTagging(ctx, alice, "other")
+	wantErr(t, w.Buckets.PutBucketTagging(ctx, alice, "bkt", make([]tagging.Tag, 51)), errs.Invalid, object.BadRequest)
+	_, err = w.Buckets.BucketTagging(ctx, alice, "other")
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 }
 
@@ -259,7 +259,7 @@ func TestSecondNodeFollows(t *testing.T) {
 	_, err = put(other)
 	must(t, err)
 	// The next write already uses the new state, because its commit depends on the bucket state.
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	res, err := put(other)
 	if err != nil || res.VersionID == "" || res.VersionID == "null" {
 		t.Errorf("%+v %v", res, err)
@@ -272,7 +272,7 @@ func TestSecondNodeFollows(t *testing.T) {
 	w.bucket("bkt2")
 	_, err = third.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt2", Key: "k"})
 	must(t, err)
-	must(t, w.SetVersioning(ctx, alice, "bkt2", object.VersioningEnabled))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt2", object.VersioningEnabled))
 	if del, err := third.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt2", Key: "k"}); err != nil || !del.DeleteMarker {
 		t.Errorf("%+v %v", del, err)
 	}
@@ -280,12 +280,12 @@ func TestSecondNodeFollows(t *testing.T) {
 		_, err = other.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "k", VersionID: v})
 		must(t, err)
 	}
-	must(t, w.DeleteBucket(ctx, alice, "bkt"))
+	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 	_, err = put(other)
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 	_, err = other.List(ctx, alice, &object.ListInput{Bucket: "bkt", MaxKeys: 1})
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
-	_, err = other.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "bkt"})
+	_, err = other.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "bkt"})
 	must(t, err)
 	_, err = put(w.Service)
 	wantErr(t, err, errs.Denied, "AccessDenied")

@@ -56,7 +56,7 @@ func (g *gatedReader) Read(p []byte) (int, error) {
 func TestCollectorWaitsForWriters(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
-	u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp"})
+	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp"})
 	must(t, err)
 	data := body(1, 8*blobSize)
 	for _, part := range []bool{false, true} {
@@ -66,7 +66,7 @@ func TestCollectorWaitsForWriters(t *testing.T) {
 		go func() {
 			var err error
 			if part {
-				_, err = w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: g, Size: int64(len(data))})
+				_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: g, Size: int64(len(data))})
 			} else {
 				_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "key", Body: g, Size: int64(len(data))})
 			}
@@ -81,7 +81,7 @@ func TestCollectorWaitsForWriters(t *testing.T) {
 	}
 	w.collect(0)
 	w.wantBody("bkt", "key", "", data)
-	_, err = w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp", UploadID: u.UploadID,
+	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp", UploadID: u.UploadID,
 		Parts: []object.CompletePart{{Number: 1, ETag: etagOf(data)}}})
 	must(t, err)
 	w.collect(0)
@@ -95,17 +95,17 @@ func TestGraceProtects(t *testing.T) {
 	w.bucket("bkt")
 	w.put("bkt", "key", body(1, 3*blobSize))
 	w.put("bkt", "key", nil)
-	entries, err := w.Due(ctx, time.Now(), 10)
+	entries, err := w.Collector.Due(ctx, time.Now(), 10)
 	must(t, err)
 	if len(entries) != 0 {
 		t.Errorf("due at once: %v", entries)
 	}
-	entries, err = w.Due(ctx, time.Now().Add(2*time.Hour), 10)
+	entries, err = w.Collector.Due(ctx, time.Now().Add(2*time.Hour), 10)
 	must(t, err)
 	if len(entries) != 1 || len(entries[0].Refs) != 3 {
 		t.Errorf("due: %v", entries)
 	}
-	live, err := w.Live(ctx, ownerNote(t, w, entries[0].Refs[0]), entries[0].Refs[0])
+	live, err := w.Collector.Live(ctx, ownerNote(t, w, entries[0].Refs[0]), entries[0].Refs[0])
 	if err != nil || !live {
 		t.Errorf("disowned at first sight: %v %v", live, err)
 	}

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/checksum"
 	"github.com/aureole-cloud/aureole/core/compat"
@@ -24,7 +25,7 @@ import (
 
 // CompleteUpload creates an object from uploaded parts. It writes only metadata: the blobs of the parts become those of the
 // object. It is idempotent: a client that did not receive the response may repeat the request and gets the same response.
-func (s *Service) CompleteUpload(ctx context.Context, who iam.Principal, in *CompleteInput) (*PutResult, error) {
+func (s *UploadService) CompleteUpload(ctx context.Context, who iam.Principal, in *CompleteInput) (*PutResult, error) {
 	res, err := s.completeUpload(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.CompleteUpload", in.Key, err)
@@ -32,26 +33,26 @@ func (s *Service) CompleteUpload(ctx context.Context, who iam.Principal, in *Com
 	return res, nil
 }
 
-func (s *Service) completeUpload(ctx context.Context, who *iam.Principal, in *CompleteInput) (*PutResult, error) {
-	b, err := s.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+func (s *UploadService) completeUpload(ctx context.Context, who *iam.Principal, in *CompleteInput) (*PutResult, error) {
+	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
 	if err != nil {
 		return nil, err
 	}
 	if err := checkKey(in.Key); err != nil {
 		return nil, err
 	}
-	if s.cfg.Dialect.PartsInAnyOrder {
+	if s.dialect.PartsInAnyOrder {
 		in.Parts = inOrder(in.Parts)
 	}
 	if err := in.validate(); err != nil {
 		return nil, err
 	}
-	id := rows.NewVersionID(s.now(), rows.VersionID{})
+	id := rows.NewVersionID(time.Now(), rows.VersionID{})
 	var rec *record
 	var state Versioning
 	var again *PutResult
-	err = s.change(ctx, b, in.Key, func(tx *keyTx) error {
-		u, err := s.uploadFor(ctx, who, actPutObject, tx.b, in.Key, in.UploadID)
+	err = s.writer.change(ctx, b, in.Key, func(tx *keyTx) error {
+		u, err := s.access.uploadFor(ctx, who, actPutObject, tx.b, in.Key, in.UploadID)
 		if err != nil {
 			if errs.ReasonOf(err) == NoSuchUpload {
 				if again, _ = s.completedBefore(ctx, tx.b, in); again != nil {
@@ -65,7 +66,7 @@ func (s *Service) completeUpload(ctx context.Context, who *iam.Principal, in *Co
 		}
 		// The customer's key is needed only to compute a checksum of the whole object, unless the dialect always requires
 		// it.
-		if in.Customer != nil || u.Requested || s.cfg.Dialect.CompletionNeedsCustomerKey {
+		if in.Customer != nil || u.Requested || s.dialect.CompletionNeedsCustomerKey {
 			if err := u.admitCustomer(in.Customer); err != nil {
 				return err
 			}
@@ -73,7 +74,7 @@ func (s *Service) completeUpload(ctx context.Context, who *iam.Principal, in *Co
 		if err := in.Conditions.checkWrite(in.Key, tx.cur); err != nil {
 			return err
 		}
-		stored, epoch, err := s.uploadParts(ctx, tx.b, in.Key, u.id, 0, MaxParts)
+		stored, epoch, err := s.index.uploadParts(ctx, tx.b, in.Key, u.id, 0, MaxParts)
 		if err != nil {
 			return err
 		}
@@ -89,7 +90,7 @@ func (s *Service) completeUpload(ctx context.Context, who *iam.Principal, in *Co
 	}
 	res := rec.result(state)
 	res.Expires = b.settings.lifecycle.Expiry(rec.toVersion(in.Key))
-	if s.cfg.Dialect.CompletionNeedsCustomerKey {
+	if s.dialect.CompletionNeedsCustomerKey {
 		res.Encryption = encryptionOf(&rec.Detail, in.Customer)
 	}
 	return res, nil
@@ -134,12 +135,12 @@ func (tx *keyTx) complete(in *CompleteInput, u *upload, stored []rows.UploadedPa
 	if err := in.checkMode(u); err != nil {
 		return err
 	}
-	d := &tx.s.cfg.Dialect
+	d := tx.writer.dialect
 	chosen, left, err := choose(d, in, u, stored)
 	if err != nil {
 		return err
 	}
-	if err := checkSizes(in, chosen, tx.s.cfg.MinPartSize); err != nil {
+	if err := checkSizes(in, chosen, tx.writer.minPartSize); err != nil {
 		return err
 	}
 	if !d.WriteConditionsByETag {
@@ -169,8 +170,8 @@ func (tx *keyTx) complete(in *CompleteInput, u *upload, stored []rows.UploadedPa
 	}
 	tx.assignVersionID(rec, id)
 	tx.released = bytes
-	tx.s.endUpload(&tx.batch, tx.b, tx.key, u, bytes)
-	tx.s.enqueueGC(&tx.batch, tx.now, left)
+	tx.writer.endUpload(&tx.batch, tx.b, tx.key, u, bytes)
+	enqueueGC(&tx.batch, tx.writer.grace, left)
 	tx.putBody(rec, nil, rows.EncodeManifest(chosen))
 	tx.batch.Put(rows.DoneKey(tx.b.ID, tx.key, u.id), rows.Encode(&rows.CompletedUpload{ID: rec.ID[:], Parts: in.digest()}))
 	return tx.write(rec)
@@ -312,7 +313,7 @@ func (in *CompleteInput) digest() []byte {
 
 // completedBefore returns the response to an earlier, identical request if the version that it created still exists, else
 // nil.
-func (s *Service) completedBefore(ctx context.Context, b *bucket, in *CompleteInput) (*PutResult, error) {
+func (s *UploadService) completedBefore(ctx context.Context, b *bucket, in *CompleteInput) (*PutResult, error) {
 	id, ok := rows.ParseVersionID(in.UploadID)
 	if !ok {
 		return nil, nil
@@ -332,7 +333,7 @@ func (s *Service) completedBefore(ctx context.Context, b *bucket, in *CompleteIn
 	}
 	var made rows.VersionID
 	copy(made[:], done.ID)
-	f, err := s.find(ctx, b, in.Key, made.String())
+	f, err := s.index.find(ctx, b, in.Key, made.String())
 	if err != nil {
 		return nil, err
 	}

@@ -83,7 +83,7 @@ func TestWritersOfOneKey(t *testing.T) {
 	w.bucket("bkt")
 	for _, v := range []object.Versioning{object.VersioningOff, object.VersioningEnabled, object.VersioningSuspended} {
 		if v != object.VersioningOff {
-			must(t, w.SetVersioning(ctx, alice, "bkt", v))
+			must(t, w.Configs.SetVersioning(ctx, alice, "bkt", v))
 		}
 		var mu sync.Mutex
 		last := time.Time{}
@@ -107,7 +107,7 @@ func TestWritersOfOneKey(t *testing.T) {
 			t.Errorf("the last write has the time %v, another had %v", res.LastModified, last)
 		}
 	}
-	u, err := w.UsageOf(ctx, alice, "bkt")
+	u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 	must(t, err)
 	if u.Objects != 96+1 { // 96 versions and one null version
 		t.Errorf("usage %+v", u)
@@ -124,7 +124,7 @@ func TestDeleteBucketOrPut(t *testing.T) {
 		var deleted bool
 		together(5, func(i int) {
 			if i == 0 {
-				err := w.DeleteBucket(ctx, alice, name)
+				err := w.Buckets.DeleteBucket(ctx, alice, name)
 				if deleted = err == nil; !deleted && errs.ReasonOf(err) != object.BucketNotEmpty && errs.ReasonOf(err) != object.OperationAborted {
 					t.Error(err)
 				}
@@ -149,7 +149,7 @@ func TestDeleteBucketOrPut(t *testing.T) {
 			_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: name, Key: fmt.Sprint("k", i)})
 			must(t, err)
 		}
-		must(t, w.DeleteBucket(ctx, alice, name))
+		must(t, w.Buckets.DeleteBucket(ctx, alice, name))
 	}
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left", left)
@@ -163,11 +163,11 @@ func TestCompleteOrUploadPart(t *testing.T) {
 	w.bucket("bkt")
 	for round := range 40 {
 		key := fmt.Sprint("k", round)
-		u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
+		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
 		must(t, err)
 		upload := func(n, seed int) ([]byte, string, error) {
 			data := body(seed, 100+seed)
-			res, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
+			res, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
 				Body: bytes.NewReader(data), Size: int64(len(data))})
 			if err != nil {
 				return nil, "", err
@@ -179,7 +179,7 @@ func TestCompleteOrUploadPart(t *testing.T) {
 		completed := false
 		together(4, func(i int) {
 			if i == 0 {
-				_, err := w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: key, UploadID: u.UploadID,
+				_, err := w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: key, UploadID: u.UploadID,
 					Parts: []object.CompletePart{{Number: 1, ETag: etag}}})
 				if completed = err == nil; !completed && errs.ReasonOf(err) != object.InvalidPart {
 					t.Error(err)
@@ -192,14 +192,14 @@ func TestCompleteOrUploadPart(t *testing.T) {
 			}
 		})
 		if !completed {
-			must(t, w.AbortUpload(ctx, alice, "bkt", key, u.UploadID))
+			must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", key, u.UploadID))
 			continue
 		}
 		w.wantBody("bkt", key, "", one)
-		_, err = w.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, Max: 10})
+		_, err = w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, Max: 10})
 		wantErr(t, err, errs.NotFound, object.NoSuchUpload)
 	}
-	use, err := w.UsageOf(ctx, alice, "bkt")
+	use, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 	must(t, err)
 	if left := w.collect(0); int64(left) != use.Objects || use.Uploads != 0 || use.UploadBytes != 0 {
 		t.Errorf("%d blobs left for %+v", left, use)
@@ -230,7 +230,7 @@ func TestReadersSeeWholeVersions(t *testing.T) {
 	wg.Go(func() {
 		cfg := repair.DefaultConfig()
 		cfg.OrphanGrace = 0
-		r, err := repair.New(cfg, w.pool, w.Service, w.Service)
+		r, err := repair.New(cfg, w.pool, w.Collector, w.Collector)
 		if err != nil {
 			t.Error(err)
 			return
@@ -277,7 +277,7 @@ func TestCreateBucketOnce(t *testing.T) {
 			if i%2 == 1 {
 				who = bob
 			}
-			_, err := w.CreateBucket(ctx, who, object.CreateBucketInput{Name: name})
+			_, err := w.Buckets.CreateBucket(ctx, who, object.CreateBucketInput{Name: name})
 			if err == nil {
 				made.Add(1)
 			} else if r := errs.ReasonOf(err); r != object.BucketExists && r != object.BucketOwned {
@@ -294,7 +294,7 @@ func TestCreateBucketOnce(t *testing.T) {
 		if who == "b" {
 			p = bob
 		}
-		page, err := w.ListBuckets(ctx, p, object.ListBucketsInput{})
+		page, err := w.Buckets.ListBuckets(ctx, p, object.ListBucketsInput{})
 		must(t, err)
 		n += len(page.Buckets)
 	}

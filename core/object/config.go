@@ -8,10 +8,13 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/compat"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/object/notify"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -19,15 +22,11 @@ import (
 // Authority authorizes principals and knows the accounts that can own objects and receive grants. *iam.Service implements
 // it.
 type Authority interface {
-	Authorize(ctx context.Context, r iam.Request) error
+	replication.Authority
 	Account(ctx context.Context, id string) (iam.Account, error)
 	AccountByCanonicalID(ctx context.Context, canonical string) (iam.Account, error)
-	Principal(ctx context.Context, ref iam.PrincipalRef) (iam.Principal, error)
-	Principals(ctx context.Context, account string) []iam.Principal
 	Named(ctx context.Context, doc *policy.Document) map[string]string
 	WithPresentNames(document string, named map[string]string) string
-	PassRole(ctx context.Context, who iam.Principal, role, service string, keys map[string][]string) error
-	AssumeServiceRole(ctx context.Context, a iam.ServiceRole) (iam.Credential, error)
 }
 
 // Config configures a Service.
@@ -39,16 +38,16 @@ type Config struct {
 
 	DefaultEncryption EncryptionMethod // of buckets without a default encryption: EncryptNone or EncryptS3
 
-	InlineLimit  int           // larger bodies are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
-	BlobSize     int64         // maximum size of a blob of a larger body; 0 is DefaultBlobSize
-	MaxUploads   int           // number of bodies that may be written to blobs at once; 0 is DefaultMaxUploads
-	Grace        time.Duration // time that blobs are kept for running reads after their object was deleted; 0 is DefaultGrace
-	MaxBuckets   int           // buckets per account; 0 is MaxBuckets, the limit of S3
-	MinPartSize  int64         // minimum size of every part but the last; 0 is MinPartSize, the limit of S3
-	Workers      bool          // run the background work: lifecycle rules and the outbox
-	Publisher    Publisher     // sends notifications; if nil, there are no targets for them
-	Replicator   Replicator    // writes replicas to other stores; if nil, only buckets of this store can be destinations
-	LifecycleDay time.Duration // length of a day for lifecycle rules; 0 is 24 hours
+	InlineLimit  int                    // larger bodies are written to blobs; 0 is DefaultInlineLimit, negative writes all to blobs
+	BlobSize     int64                  // maximum size of a blob of a larger body; 0 is DefaultBlobSize
+	MaxUploads   int                    // number of bodies that may be written to blobs at once; 0 is DefaultMaxUploads
+	Grace        time.Duration          // time that blobs are kept for running reads after their object was deleted; 0 is DefaultGrace
+	MaxBuckets   int                    // buckets per account; 0 is MaxBuckets, the limit of S3
+	MinPartSize  int64                  // minimum size of every part but the last; 0 is MinPartSize, the limit of S3
+	Workers      bool                   // run the background work: lifecycle rules and the outbox
+	Publisher    notify.Publisher       // sends notifications; if nil, there are no targets for them
+	Replicator   replication.Replicator // writes replicas to other stores; if nil, only buckets of this store can be destinations
+	LifecycleDay time.Duration          // length of a day for lifecycle rules; 0 is 24 hours
 	// MinimumTransition is the default for lifecycle configurations that name none: bucketconfig.TransitionAll128K, which is
 	// also used if it is empty, or bucketconfig.TransitionVaries.
 	MinimumTransition string
@@ -62,7 +61,8 @@ type Config struct {
 
 	Dialect compat.Dialect // deviations from Amazon's responses; the zero value has none
 
-	Logger *slog.Logger // nil discards all messages
+	Logger      *slog.Logger        // nil discards all messages
+	Controllers *controller.Metrics // counts the background work; may be nil
 }
 
 // Defaults of Config.

@@ -72,9 +72,9 @@ func checkConfigID(id string) error {
 }
 
 // ConfigEntry returns a configuration.
-func (s *Service) ConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string) ([]byte, error) {
+func (s *ConfigService) ConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string) ([]byte, error) {
 	get, _ := k.actions()
-	b, err := s.authorizeBucket(ctx, &who, get, bucket, "")
+	b, err := s.access.authorizeBucket(ctx, &who, get, bucket, "")
 	if err != nil {
 		return nil, failed("object.ConfigEntry", bucket, err)
 	}
@@ -82,10 +82,10 @@ func (s *Service) ConfigEntry(ctx context.Context, who iam.Principal, bucket str
 	return data, failed("object.ConfigEntry", bucket, err)
 }
 
-func (s *Service) readConfigEntry(ctx context.Context, b *bucket, k ConfigList, id string) ([]byte, error) {
+func (s *ConfigService) readConfigEntry(ctx context.Context, b *bucket, k ConfigList, id string) ([]byte, error) {
 	v, err := s.kv.Get(ctx, kv.Control, configEntryKey(b.Name, k, id))
 	if errors.Is(err, kv.ErrNotFound) {
-		if err := s.checkBucketExists(ctx, b); err != nil {
+		if err := s.catalog.checkBucketExists(ctx, b); err != nil {
 			return nil, err
 		}
 		return nil, noSuchConfiguration()
@@ -100,9 +100,9 @@ func (s *Service) readConfigEntry(ctx context.Context, b *bucket, k ConfigList, 
 }
 
 // PutConfigEntry adds a configuration to a bucket, or replaces the one with the same ID.
-func (s *Service) PutConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string, data []byte) error {
+func (s *ConfigService) PutConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string, data []byte) error {
 	_, put := k.actions()
-	b, err := s.authorizeBucket(ctx, &who, put, bucket, "")
+	b, err := s.access.authorizeBucket(ctx, &who, put, bucket, "")
 	if err == nil {
 		err = checkConfigID(id)
 	}
@@ -116,9 +116,9 @@ func (s *Service) PutConfigEntry(ctx context.Context, who iam.Principal, bucket 
 }
 
 // DeleteConfigEntry deletes a configuration. It returns an error if there is none.
-func (s *Service) DeleteConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string) error {
+func (s *ConfigService) DeleteConfigEntry(ctx context.Context, who iam.Principal, bucket string, k ConfigList, id string) error {
 	_, put := k.actions()
-	b, err := s.authorizeBucket(ctx, &who, put, bucket, "")
+	b, err := s.access.authorizeBucket(ctx, &who, put, bucket, "")
 	if err == nil {
 		_, err = s.readConfigEntry(ctx, b, k, id)
 	}
@@ -129,9 +129,9 @@ func (s *Service) DeleteConfigEntry(ctx context.Context, who iam.Principal, buck
 }
 
 // writeConfigEntry writes a configuration, or deletes it if row is nil. It returns an error if the bucket no longer exists.
-func (s *Service) writeConfigEntry(ctx context.Context, b *bucket, k ConfigList, id string, row []byte) error {
+func (s *ConfigService) writeConfigEntry(ctx context.Context, b *bucket, k ConfigList, id string, row []byte) error {
 	for {
-		_, rev, err := s.reread(ctx, b)
+		_, rev, err := s.catalog.reread(ctx, b)
 		if err != nil {
 			return err
 		}
@@ -152,7 +152,7 @@ func (s *Service) writeConfigEntry(ctx context.Context, b *bucket, k ConfigList,
 }
 
 // checkConfigListLimit returns an error if the bucket already has the maximum number of configurations and this one would be new.
-func (s *Service) checkConfigListLimit(ctx context.Context, b *bucket, k ConfigList, id string) error {
+func (s *ConfigService) checkConfigListLimit(ctx context.Context, b *bucket, k ConfigList, id string) error {
 	page, err := s.scanConfigEntries(ctx, b, k, "", MaxNamed)
 	if err != nil || len(page.IDs) < MaxNamed {
 		return err
@@ -173,15 +173,15 @@ type ConfigPage struct {
 }
 
 // ListConfigEntries returns a page of the configurations of a kind with IDs greater than after.
-func (s *Service) ListConfigEntries(ctx context.Context, who iam.Principal, bucket string, k ConfigList, after string) (*ConfigPage, error) {
+func (s *ConfigService) ListConfigEntries(ctx context.Context, who iam.Principal, bucket string, k ConfigList, after string) (*ConfigPage, error) {
 	get, _ := k.actions()
-	b, err := s.authorizeBucket(ctx, &who, get, bucket, "")
+	b, err := s.access.authorizeBucket(ctx, &who, get, bucket, "")
 	if err != nil {
 		return nil, failed("object.ListNamed", bucket, err)
 	}
 	page, err := s.scanConfigEntries(ctx, b, k, after, MaxNamedPage)
 	if err == nil && len(page.IDs) == 0 {
-		err = s.checkBucketExists(ctx, b)
+		err = s.catalog.checkBucketExists(ctx, b)
 	}
 	if err != nil {
 		return nil, failed("object.ListNamed", bucket, err)
@@ -189,7 +189,7 @@ func (s *Service) ListConfigEntries(ctx context.Context, who iam.Principal, buck
 	return page, nil
 }
 
-func (s *Service) scanConfigEntries(ctx context.Context, b *bucket, k ConfigList, after string, max int) (*ConfigPage, error) {
+func (s *ConfigService) scanConfigEntries(ctx context.Context, b *bucket, k ConfigList, after string, max int) (*ConfigPage, error) {
 	view, err := s.kv.View(ctx, kv.Control)
 	if err != nil {
 		return nil, err

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
-	"github.com/aureole-cloud/aureole/core/object/storageclass"
+	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
 // Copy copies an object. Copying an object onto itself replaces its metadata.
@@ -22,11 +22,11 @@ func (s *Service) Copy(ctx context.Context, who iam.Principal, in *CopyInput) (*
 }
 
 func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (*CopyResult, error) {
-	b, err := s.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
 	if err != nil {
 		return nil, err
 	}
-	class, err := s.checkNewObject(in.Key, in.Metadata, in.Tags, in.StorageClass)
+	class, err := s.writer.checkNewObject(in.Key, in.Metadata, in.Tags, in.StorageClass)
 	if err != nil {
 		return nil, err
 	}
@@ -37,28 +37,28 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		return nil, invalidRequest("This copy request is illegal because it is trying to copy an object to itself without changing " +
 			"the object's metadata, storage class, website redirect location or encryption attributes.")
 	}
-	if err := s.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
+	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
 		return nil, err
 	}
-	made, err := s.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
+	made, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkEarly(ctx, b, in.Key, in.Conditions); err != nil {
+	if err := s.writer.checkEarly(ctx, b, in.Key, in.Conditions); err != nil {
 		return nil, err
 	}
-	src, err := s.openSource(ctx, who, in)
+	src, err := s.reader.openSource(ctx, who, in)
 	if err != nil {
 		return nil, err
 	}
 	defer src.body.Close()
 	if in.ReplaceTags && len(in.Tags) > 0 || !in.ReplaceTags && len(src.f.Detail.Tags) > 0 {
-		if err := s.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
+		if err := s.access.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
 			return nil, err
 		}
 	}
 
-	env, err := s.newEnvelope(ctx, who, b, in.Key, &in.Encryption)
+	env, err := s.keyring.newEnvelope(ctx, who, b, in.Key, &in.Encryption)
 	if err != nil {
 		return nil, err
 	}
@@ -69,7 +69,7 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		headers.WebsiteRedirect = in.Headers.WebsiteRedirect // is not copied, since it belongs to a key and not to the content
 	}
 	if !in.ReplaceTags {
-		tags = toTags(src.f.Detail.Tags)
+		tags = tagging.FromPairs(src.f.Detail.Tags)
 	}
 	setMetadata(&rec.Detail, headers, meta, tags)
 	rec.Detail.ACL = made.acl
@@ -78,8 +78,8 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		return nil, err
 	}
 	defer annotations.end()
-	body := bodySource{body: src.body, size: src.length, inline: s.cfg.InlineLimit, compute: src.algorithms(in.ChecksumAlgorithm)}
-	res, err := s.store(ctx, b, in.Key, rec, &body, env, in.Conditions)
+	body := bodySource{body: src.body, size: src.length, inline: s.bodies.inlineLimit, compute: src.algorithms(in.ChecksumAlgorithm)}
+	res, err := s.writer.store(ctx, b, in.Key, rec, &body, env, in.Conditions)
 	if err != nil {
 		if outcomeKnown(err) {
 			annotations.drop(ctx)
@@ -118,73 +118,6 @@ func (src *copySource) algorithms(requested checksum.Algorithm) []checksum.Algor
 	return algorithmsOf(src.f.Sums)
 }
 
-// openSource authorizes reading the source of a copy, checks its conditions and opens its body. The caller must close the
-// body.
-func (s *Service) openSource(ctx context.Context, who *iam.Principal, in *CopyInput) (*copySource, error) {
-	if in.ChecksumAlgorithm != checksum.None && !in.ChecksumAlgorithm.Valid() {
-		return nil, invalidRequest("Checksum algorithm provided is unsupported.")
-	}
-	get := &GetInput{Bucket: in.SrcBucket, Key: in.SrcKey, VersionID: in.SrcVersionID, Range: in.SrcRange, Customer: in.SrcCustomer}
-	src := &copySource{}
-	for moves := 0; ; moves++ {
-		b, f, err := s.authorizeCopySource(ctx, who, in)
-		if errs.ReasonOf(err) == MethodNotAllowed {
-			err = invalidRequest("The source of a copy request may not specifically refer to a delete marker by version id.")
-		}
-		if err != nil {
-			return nil, err
-		}
-		src.bucket, src.f = b, f
-		if err := s.admitReader(&src.f.Detail, in.SrcCustomer); err != nil {
-			return nil, err
-		}
-		if err := in.SrcConditions.checkSource(onCopySource, src.f.record, s.now()); err != nil {
-			return nil, err
-		}
-		if storageclass.Archived(src.f.Class) && !in.forReplica && !restoreOf(&src.f.Detail, s.now()).readable() {
-			return nil, archivedState(src.f.Class, "Operation is not valid for the source object's storage class")
-		}
-		if !in.forReplica {
-			if err := in.checkSourceRange(&s.cfg.Dialect, src.f.Size); err != nil {
-				return nil, err
-			}
-		}
-		res := &GetResult{Length: src.f.Size}
-		err = s.open(ctx, who, b, get, src.f, res, true)
-		if err == nil {
-			src.body, src.length = res.Body, res.Length
-			break
-		}
-		if kind := kindOf(err); kind != errs.Corrupt && !isMoved(err) || moves == maxMoves || !s.moved(ctx, b, in.SrcKey, src.f) {
-			return nil, err
-		}
-	}
-	b := src.bucket
-	if len(src.f.Detail.Tags) > 0 && !in.ReplaceTags && in.UploadID == "" && !in.forReplica {
-		if err := s.allowVersion(ctx, who, byVersion(in.SrcVersionID, actGetObjectTagging, actGetVersionTagging), b, in.SrcKey, in.SrcVersionID); err != nil {
-			src.body.Close()
-			return nil, err
-		}
-	}
-	src.version = src.f.versionID(b.Versioning)
-	return src, nil
-}
-
-// authorizeCopySource returns the source of a copy. For a replica, the caller has already authorized the read.
-func (s *Service) authorizeCopySource(ctx context.Context, who *iam.Principal, in *CopyInput) (*bucket, found, error) {
-	if !in.forReplica {
-		return s.authorizeObject(ctx, who, in.SrcBucket, accessRequest{
-			action: byVersion(in.SrcVersionID, actGetObject, actGetObjectVersion), key: in.SrcKey, version: in.SrcVersionID,
-		}, nil)
-	}
-	b, err := s.bucket(ctx, in.SrcBucket)
-	if err != nil {
-		return nil, found{}, err
-	}
-	f, err := s.findObject(ctx, b, in.SrcKey, in.SrcVersionID)
-	return b, f, err
-}
-
 // checkSourceRange checks the range and the size that are to be copied.
 func (in *CopyInput) checkSourceRange(d *compat.Dialect, size int64) error {
 	n := size
@@ -210,7 +143,7 @@ func (in *CopyInput) checkSourceRange(d *compat.Dialect, size int64) error {
 }
 
 // UploadPartCopy copies an object, or a range of it, to a part of an upload. in.UploadID and in.PartNumber name the part.
-func (s *Service) UploadPartCopy(ctx context.Context, who iam.Principal, in *CopyInput) (*CopyResult, error) {
+func (s *UploadService) UploadPartCopy(ctx context.Context, who iam.Principal, in *CopyInput) (*CopyResult, error) {
 	res, err := s.uploadPartCopy(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.UploadPartCopy", in.Key, err)
@@ -218,8 +151,8 @@ func (s *Service) UploadPartCopy(ctx context.Context, who iam.Principal, in *Cop
 	return res, nil
 }
 
-func (s *Service) uploadPartCopy(ctx context.Context, who *iam.Principal, in *CopyInput) (*CopyResult, error) {
-	b, err := s.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+func (s *UploadService) uploadPartCopy(ctx context.Context, who *iam.Principal, in *CopyInput) (*CopyResult, error) {
+	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -229,15 +162,15 @@ func (s *Service) uploadPartCopy(ctx context.Context, who *iam.Principal, in *Co
 	if err := checkPartNumber(in.PartNumber); err != nil {
 		return nil, err
 	}
-	u, err := s.uploadFor(ctx, who, actPutObject, b, in.Key, in.UploadID)
+	u, err := s.access.uploadFor(ctx, who, actPutObject, b, in.Key, in.UploadID)
 	if err != nil {
 		return nil, err
 	}
-	key, err := s.uploadKey(ctx, who, objectName{b.Name, in.Key}, u, in.Encryption.Customer)
+	key, err := s.keyring.uploadKey(ctx, who, objectName{b.Name, in.Key}, u, in.Encryption.Customer)
 	if err != nil {
 		return nil, err
 	}
-	src, err := s.openSource(ctx, who, in)
+	src, err := s.reader.openSource(ctx, who, in)
 	if err != nil {
 		return nil, err
 	}

@@ -154,7 +154,7 @@ func (cw *crashWriter) end() {
 
 func (cw *crashWriter) multipart(key string, data []byte) error {
 	w := cw.run.w
-	u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
+	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
 	if err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (cw *crashWriter) multipart(key string, data []byte) error {
 	numbers := []int{1, 2}
 	for _, n := range numbers {
 		part := append(bytes.Clone(data), make([]byte, minPart*n)...)
-		res, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
+		res, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
 			Body: bytes.NewReader(part), Size: int64(len(part))})
 		if err != nil {
 			return err
@@ -172,7 +172,7 @@ func (cw *crashWriter) multipart(key string, data []byte) error {
 		in.Parts = append(in.Parts, object.CompletePart{Number: n, ETag: res.ETag})
 	}
 	cw.begin(key, mu.complete(numbers))
-	_, err = w.CompleteUpload(ctx, alice, in)
+	_, err = w.Uploads.CompleteUpload(ctx, alice, in)
 	return err
 }
 
@@ -225,13 +225,13 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 		want.Bytes += e.Size
 		wantBlobs += v.blobs
 	}
-	got, err := w.UsageOf(ctx, alice, "bkt")
+	got, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 	must(t, err)
-	ups, err := w.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 1000})
+	ups, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 1000})
 	must(t, err)
 	want.Uploads = int64(len(ups.Uploads))
 	for _, u := range ups.Uploads {
-		parts, err := w.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
+		parts, err := w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
 		must(t, err)
 		for _, p := range parts.Parts {
 			want.UploadBytes += p.Size
@@ -273,18 +273,18 @@ func TestBucketsThroughPowerCuts(t *testing.T) {
 					return
 				default:
 				}
-				if _, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: name}); err != nil {
+				if _, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: name}); err != nil {
 					t.Error(err)
 				}
-				u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: name, Key: "k"})
+				u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: name, Key: "k"})
 				if err == nil {
-					_, err = w.UploadPart(ctx, alice, &object.PartInput{Bucket: name, Key: "k", UploadID: u.UploadID, PartNumber: 1,
+					_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: name, Key: "k", UploadID: u.UploadID, PartNumber: 1,
 						Body: bytes.NewReader(make([]byte, 2000)), Size: 2000})
 				}
 				if err != nil {
 					t.Error(err)
 				}
-				if err := w.DeleteBucket(ctx, alice, name); err != nil {
+				if err := w.Buckets.DeleteBucket(ctx, alice, name); err != nil {
 					t.Error(err)
 				}
 			}
@@ -294,7 +294,7 @@ func TestBucketsThroughPowerCuts(t *testing.T) {
 	for range *crashes {
 		time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond)
 		after := openWorld(t, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: r.IntN(101), RNG: r}), smallBlobs)
-		page, err := after.ListBuckets(ctx, alice, object.ListBucketsInput{})
+		page, err := after.Buckets.ListBuckets(ctx, alice, object.ListBucketsInput{})
 		must(t, err)
 		listed := map[string]bool{}
 		for _, b := range page.Buckets {
@@ -302,15 +302,15 @@ func TestBucketsThroughPowerCuts(t *testing.T) {
 		}
 		for i := range 3 {
 			name := fmt.Sprint("bucket-", i)
-			_, err := after.HeadBucket(ctx, alice, name)
+			_, err := after.Buckets.HeadBucket(ctx, alice, name)
 			if (err == nil) != listed[name] {
 				t.Errorf("%s: head says %v, listed %v", name, err, listed[name])
 			}
 			if err == nil {
-				must(t, after.DeleteBucket(ctx, alice, name))
+				must(t, after.Buckets.DeleteBucket(ctx, alice, name))
 			}
 			after.bucket(name)
-			must(t, after.DeleteBucket(ctx, alice, name))
+			must(t, after.Buckets.DeleteBucket(ctx, alice, name))
 		}
 		if left := after.collect(0); left != 0 {
 			t.Errorf("%d blobs left without buckets", left)

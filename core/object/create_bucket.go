@@ -6,21 +6,43 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
+	"time"
 
+	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+// BucketService creates, lists, tags and deletes buckets.
+type BucketService struct {
+	kv          kv.Store
+	shards      *rows.ShardMap
+	catalog     *catalog
+	access      *authorizer
+	iam         Authority
+	leases      *bloblease.Table
+	log         *slog.Logger
+	dialect     *compat.Dialect
+	region      string
+	grace       time.Duration
+	maxBuckets  int
+	ownership   Ownership // of new buckets
+	blockPublic bool      // in new buckets
+	nameLocks   stripes   // serialize the creation and deletion of buckets with the same name on this node
+}
+
 // CreateBucket creates a bucket. If another account owns the name, the error is BucketExists. If the caller's account does,
 // the error is BucketOwned, except in the region us-east-1, where the existing bucket is returned. Dialects may differ in
 // this.
-func (s *Service) CreateBucket(ctx context.Context, who iam.Principal, in CreateBucketInput) (Bucket, error) {
+func (s *BucketService) CreateBucket(ctx context.Context, who iam.Principal, in CreateBucketInput) (Bucket, error) {
 	b, err := s.createBucket(ctx, &who, in)
 	if err != nil {
 		return Bucket{}, failed("object.CreateBucket", in.Name, err)
@@ -28,7 +50,7 @@ func (s *Service) CreateBucket(ctx context.Context, who iam.Principal, in Create
 	return b, nil
 }
 
-func (s *Service) createBucket(ctx context.Context, who *iam.Principal, in CreateBucketInput) (Bucket, error) {
+func (s *BucketService) createBucket(ctx context.Context, who *iam.Principal, in CreateBucketInput) (Bucket, error) {
 	if err := s.mayCreate(ctx, who, &in); err != nil {
 		return Bucket{}, err
 	}
@@ -41,18 +63,18 @@ func (s *Service) createBucket(ctx context.Context, who *iam.Principal, in Creat
 				`This prefix is reserved for system tags. Remove "aws:" from your tag keys and try again.`)
 		}
 	}
-	if err := s.checkTags(in.Tags, tagging.MaxOfBucket); err != nil {
+	if err := checkTags(s.dialect, in.Tags, tagging.MaxOfBucket); err != nil {
 		return Bucket{}, err
 	}
 	rec := rows.Bucket{
 		Region: in.Region, Account: who.AccountID, CanonicalID: who.CanonicalID, DisplayName: who.DisplayName,
-		Created: s.now().UnixMilli(), Tags: fromTags(in.Tags),
+		Created: time.Now().UnixMilli(), Tags: tagging.Pairs(in.Tags),
 	}
 	docs, err := s.initialConfigs(ctx, &in, toBucket(&rec, in.Name).Owner)
 	if err != nil {
 		return Bucket{}, err
 	}
-	mu := s.names.of(0, in.Name)
+	mu := s.nameLocks.of(0, in.Name)
 	mu.Lock()
 	defer mu.Unlock()
 	if err := s.resumeIntent(ctx, in.Name); err != nil {
@@ -75,13 +97,13 @@ func (s *Service) createBucket(ctx context.Context, who *iam.Principal, in Creat
 		if err != nil {
 			return Bucket{}, err
 		}
-		s.buckets.drop(in.Name)
+		s.catalog.cache.drop(in.Name)
 		return toBucket(&rec, in.Name), nil
 	}
 }
 
 // mayCreate checks all permissions that the creation of a bucket needs.
-func (s *Service) mayCreate(ctx context.Context, who *iam.Principal, in *CreateBucketInput) error {
+func (s *BucketService) mayCreate(ctx context.Context, who *iam.Principal, in *CreateBucketInput) error {
 	actions := []string{actCreateBucket}
 	if in.ObjectLock {
 		actions = append(actions, actPutLockConfig, actPutVersioning)
@@ -101,7 +123,7 @@ func (s *Service) mayCreate(ctx context.Context, who *iam.Principal, in *CreateB
 		context["s3:locationconstraint"] = []string{in.Region}
 	}
 	for _, action := range actions {
-		if err := s.cfg.IAM.Authorize(ctx, iam.Request{Principal: *who, Action: action, Resource: arnPrefix + in.Name,
+		if err := s.iam.Authorize(ctx, iam.Request{Principal: *who, Action: action, Resource: arnPrefix + in.Name,
 			ResourceAccount: who.AccountID, Context: context}); err != nil {
 			return err
 		}
@@ -110,27 +132,27 @@ func (s *Service) mayCreate(ctx context.Context, who *iam.Principal, in *CreateB
 }
 
 // initialConfigs returns the settings of a new bucket.
-func (s *Service) initialConfigs(ctx context.Context, in *CreateBucketInput, owner Owner) (map[BucketConfig][]byte, error) {
+func (s *BucketService) initialConfigs(ctx context.Context, in *CreateBucketInput, owner Owner) (map[BucketConfig][]byte, error) {
 	docs := map[BucketConfig][]byte{}
-	ownership := s.cfg.Ownership
+	ownership := s.ownership
 	if in.Ownership != nil {
 		ownership = *in.Ownership
 	}
 	if in.Ownership != nil || ownership != OwnerEnforced {
 		docs[ConfigOwnership] = encodeOwnership(ownership)
 	}
-	l, err := s.grants(ctx, &in.ACL, owner, owner)
+	l, err := s.access.grants(ctx, &in.ACL, owner, owner)
 	switch {
 	case err != nil:
 		return nil, err
 	case !ownership.aclsEnabled() && !l.onlyOwner(owner):
 		return nil, aclWithOwnership()
 	case ownership.aclsEnabled():
-		account, err := s.accountAccess(ctx, owner.AccountID)
+		account, err := s.catalog.accountAccess(ctx, owner.AccountID)
 		if err == nil {
 			err = (&bucketConfigs{access: account}).blockPublic(in.Name, l)
 		}
-		if err == nil && s.cfg.BlockPublic && l.public() {
+		if err == nil && s.blockPublic && l.public() {
 			err = errs.New(errs.Invalid, InvalidPublicACL, "Bucket cannot have public ACLs set with BlockPublicAccess enabled")
 		}
 		if err != nil {
@@ -138,7 +160,7 @@ func (s *Service) initialConfigs(ctx context.Context, in *CreateBucketInput, own
 		}
 		docs[ConfigACL] = l.encode()
 	}
-	if s.cfg.BlockPublic {
+	if s.blockPublic {
 		docs[ConfigPublicAccess], err = json.Marshal(bucketconfig.PublicAccessBlock{
 			BlockPublicACLs: true, IgnorePublicACLs: true, BlockPublicPolicy: true, RestrictPublicBuckets: true})
 	}
@@ -150,13 +172,13 @@ func (s *Service) initialConfigs(ctx context.Context, in *CreateBucketInput, own
 // name.
 const firstRegion = "us-east-1"
 
-func (s *Service) recreate(ctx context.Context, in *CreateBucketInput, owned error) (Bucket, error) {
-	same := s.cfg.Dialect.RecreateComparesACL
-	if !same && (s.cfg.Region != firstRegion || len(in.Tags) > 0) {
+func (s *BucketService) recreate(ctx context.Context, in *CreateBucketInput, owned error) (Bucket, error) {
+	same := s.dialect.RecreateComparesACL
+	if !same && (s.region != firstRegion || len(in.Tags) > 0) {
 		return Bucket{}, owned
 	}
-	s.buckets.drop(in.Name)
-	b, err := s.bucket(ctx, in.Name)
+	s.catalog.cache.drop(in.Name)
+	b, err := s.catalog.bucket(ctx, in.Name)
 	if errs.KindOf(err) == errs.NotFound {
 		return Bucket{}, owned // the bucket is being deleted
 	}
@@ -167,29 +189,29 @@ func (s *Service) recreate(ctx context.Context, in *CreateBucketInput, owned err
 	if same {
 		return s.recreateSame(ctx, b, requested, in)
 	}
-	if s.regionOf(b) != firstRegion || s.regionOf(requested) != firstRegion {
+	if s.catalog.regionOf(b) != firstRegion || s.catalog.regionOf(requested) != firstRegion {
 		return Bucket{}, owned
 	}
 	if !b.settings.ownership.aclsEnabled() {
 		return b.Bucket, nil
 	}
-	l, err := s.grants(ctx, &in.ACL, b.Owner, b.Owner)
+	l, err := s.access.grants(ctx, &in.ACL, b.Owner, b.Owner)
 	if err == nil {
 		err = b.settings.blockPublic(b.Name, l)
 	}
 	if err == nil {
-		err = s.writeBucketConfig(ctx, b, ConfigACL, l.encode(), nil)
+		err = s.catalog.writeBucketConfig(ctx, b, ConfigACL, l.encode(), nil)
 	}
 	return b.Bucket, err
 }
 
 // recreateSame returns an existing bucket if the request has the same region and access control list, else an error. It
 // changes nothing.
-func (s *Service) recreateSame(ctx context.Context, b, requested *bucket, in *CreateBucketInput) (Bucket, error) {
-	if s.regionOf(b) != s.regionOf(requested) {
+func (s *BucketService) recreateSame(ctx context.Context, b, requested *bucket, in *CreateBucketInput) (Bucket, error) {
+	if s.catalog.regionOf(b) != s.catalog.regionOf(requested) {
 		return Bucket{}, errs.New(errs.Exists, BucketExists, "Cannot modify existing bucket's zonegroup").On(b.Name)
 	}
-	l, err := s.grants(ctx, &in.ACL, b.Owner, b.Owner)
+	l, err := s.access.grants(ctx, &in.ACL, b.Owner, b.Owner)
 	if err != nil {
 		return Bucket{}, err
 	}
@@ -207,7 +229,7 @@ func (s *Service) recreateSame(ctx context.Context, b, requested *bucket, in *Cr
 var errTaken = errors.New("object: taken")
 
 // nameFree returns an error if a bucket with the name exists.
-func (s *Service) nameFree(ctx context.Context, who *iam.Principal, name string) error {
+func (s *BucketService) nameFree(ctx context.Context, who *iam.Principal, name string) error {
 	v, err := s.kv.Get(ctx, kv.Control, rows.NameKey(name))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil
@@ -229,7 +251,7 @@ func (s *Service) nameFree(ctx context.Context, who *iam.Principal, name string)
 // makeBucket creates a bucket in three commits: the intent, the bucket state in the bucket's own shard, and the name. The
 // bucket exists only after the last one. After a failure the earlier commits are undone, here or when the server starts
 // again.
-func (s *Service) makeBucket(ctx context.Context, name string, rec rows.Bucket, lock bool, docs map[BucketConfig][]byte) error {
+func (s *BucketService) makeBucket(ctx context.Context, name string, rec rows.Bucket, lock bool, docs map[BucketConfig][]byte) error {
 	in := rows.Intent{Kind: intentCreate, Bucket: rec, Started: rec.Created}
 	var b kv.Batch
 	b.IfAbsent(rows.NameKey(name))
@@ -257,14 +279,14 @@ func (s *Service) makeBucket(ctx context.Context, name string, rec rows.Bucket, 
 
 // intentConflict returns the reason why an intent could not be written: the name was taken, or another node is changing the
 // bucket.
-func (s *Service) intentConflict(ctx context.Context, name string) error {
+func (s *BucketService) intentConflict(ctx context.Context, name string) error {
 	if _, err := s.kv.Get(ctx, kv.Control, rows.IntentKey(name)); err == nil {
 		return operationAborted(name)
 	}
 	return errTaken
 }
 
-func (s *Service) makeBucketState(ctx context.Context, name string, id rows.BucketID, lock bool) error {
+func (s *BucketService) makeBucketState(ctx context.Context, name string, id rows.BucketID, lock bool) error {
 	p := rows.BucketState{Name: name}
 	if lock {
 		p.Versioning, p.Lock = uint8(VersioningEnabled), true
@@ -279,12 +301,12 @@ func (s *Service) makeBucketState(ctx context.Context, name string, id rows.Buck
 	return err
 }
 
-func (s *Service) nameBucket(ctx context.Context, name string, intended kv.Index, rec *rows.Bucket, docs map[BucketConfig][]byte) error {
+func (s *BucketService) nameBucket(ctx context.Context, name string, intended kv.Index, rec *rows.Bucket, docs map[BucketConfig][]byte) error {
 	data := rows.Encode(rec)
 	var b kv.Batch
 	b.IfAbsent(rows.NameKey(name))
 	b.IfRevision(rows.IntentKey(name), intended)
-	b.IfCounterAtMost(rows.AccountCountKey(rec.Account), int64(s.cfg.MaxBuckets))
+	b.IfCounterAtMost(rows.AccountCountKey(rec.Account), int64(s.maxBuckets))
 	b.Put(rows.NameKey(name), data)
 	b.Put(rows.AccountKey(rec.Account, name), data)
 	b.Add(rows.AccountCountKey(rec.Account), 1)

@@ -3,16 +3,34 @@ package object
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/checksum"
+	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+// UploadService implements multipart uploads.
+type UploadService struct {
+	kv      kv.Store
+	catalog *catalog
+	index   *index
+	access  *authorizer
+	keyring *keyring
+	bodies  *bodyStore
+	reader  *reader
+	writer  *writer
+	quotas  *QuotaService
+	leases  *bloblease.Table
+	dialect *compat.Dialect
+}
+
 // CreateUpload creates a multipart upload.
-func (s *Service) CreateUpload(ctx context.Context, who iam.Principal, in *CreateUploadInput) (*Upload, error) {
+func (s *UploadService) CreateUpload(ctx context.Context, who iam.Principal, in *CreateUploadInput) (*Upload, error) {
 	u, err := s.createUpload(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.CreateUpload", in.Key, err)
@@ -20,31 +38,31 @@ func (s *Service) CreateUpload(ctx context.Context, who iam.Principal, in *Creat
 	return u, nil
 }
 
-func (s *Service) createUpload(ctx context.Context, who *iam.Principal, in *CreateUploadInput) (*Upload, error) {
-	b, err := s.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in *CreateUploadInput) (*Upload, error) {
+	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
 	if err != nil {
 		return nil, err
 	}
-	if who.Anonymous && !s.cfg.Dialect.AnonymousUploads {
+	if who.Anonymous && !s.dialect.AnonymousUploads {
 		return nil, errs.New(errs.Denied, iam.AccessDenied, "Anonymous users cannot initiate multipart uploads.  Please authenticate.").On(in.Key)
 	}
 	if len(in.Tags) > 0 {
-		if err := s.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
+		if err := s.access.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
 			return nil, err
 		}
 	}
-	class, err := s.checkNewObject(in.Key, in.Metadata, in.Tags, in.StorageClass)
+	class, err := s.writer.checkNewObject(in.Key, in.Metadata, in.Tags, in.StorageClass)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
+	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
 		return nil, err
 	}
-	made, err := s.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
+	made, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
 	if err != nil {
 		return nil, err
 	}
-	u := &upload{id: rows.NewVersionID(s.now(), rows.VersionID{})}
+	u := &upload{id: rows.NewVersionID(time.Now(), rows.VersionID{})}
 	u.Class = class
 	u.Initiator, u.InitiatorID, u.InitiatorName = who.AccountID, who.CanonicalID, who.DisplayName
 	setMetadata(&u.Detail, in.Headers, in.Metadata, in.Tags)
@@ -55,22 +73,22 @@ func (s *Service) createUpload(ctx context.Context, who *iam.Principal, in *Crea
 		return nil, err
 	}
 	u.Algorithm, u.Type, u.Requested = uint8(algorithm), uint8(typ), in.ChecksumAlgorithm != checksum.None
-	env, err := s.newEnvelope(ctx, who, b, in.Key, &in.Encryption)
+	env, err := s.keyring.newEnvelope(ctx, who, b, in.Key, &in.Encryption)
 	if err != nil {
 		return nil, err
 	}
 	env.keep(&u.Detail)
 	// The commit is not conditioned on this: later changes count as concurrent with the upload.
-	tx := keyTx{s: s, ctx: ctx, b: b, key: in.Key, row: rows.ObjectKey(b.ID, in.Key)}
+	tx := keyTx{writer: s.writer, ctx: ctx, b: b, key: in.Key, row: rows.ObjectKey(b.ID, in.Key)}
 	if err := tx.readCurrent(); err != nil {
 		return nil, err
 	}
 	u.KeyExisted = tx.cur != nil && !tx.cur.Is(rows.FlagMarker)
 	if tx.cur != nil { // it may be from a member whose clock is ahead, and must not look like a later change
-		u.id = rows.NewVersionID(s.now(), tx.cur.ID)
+		u.id = rows.NewVersionID(time.Now(), tx.cur.ID)
 	}
 	then := b.Encryption
-	err = s.commitIn(ctx, b, b.shards.Of(in.Key), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitIn(ctx, b, b.shards.Of(in.Key), func(b *bucket, batch *kv.Batch) error {
 		if err := env.checkUnchanged(then, b.Encryption); err != nil {
 			return err
 		}

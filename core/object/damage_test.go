@@ -91,7 +91,7 @@ func TestNewerSchema(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "key", []byte("x"))
-	b, err := w.HeadBucket(ctx, alice, "bkt")
+	b, err := w.Buckets.HeadBucket(ctx, alice, "bkt")
 	must(t, err)
 	found := false
 	for shard := kv.Shard(1); int(shard) < w.store.Shards(); shard++ {
@@ -150,7 +150,7 @@ func TestFailedUploadsLeaveNothing(t *testing.T) {
 			t.Errorf("%s: put succeeded", name)
 		}
 		if name != "condition" && in.Size > 0 {
-			_, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp", UploadID: id, PartNumber: 1,
+			_, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp", UploadID: id, PartNumber: 1,
 				Body: io.MultiReader(bytes.NewReader(data[:2*blobSize+1]), iotest.ErrReader(errReader)), Size: 5 * blobSize})
 			if err == nil {
 				t.Errorf("%s: part succeeded", name)
@@ -158,7 +158,7 @@ func TestFailedUploadsLeaveNothing(t *testing.T) {
 		}
 	}
 	eachBlob(t, w, func(ref blobref.Ref) { t.Errorf("left behind: %v", ref) })
-	if s := w.Leases(); s != 0 {
+	if s := w.Leases.Len(); s != 0 {
 		t.Errorf("%+v", s)
 	}
 }

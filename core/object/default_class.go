@@ -16,10 +16,10 @@ const (
 )
 
 // DefaultStorageClass returns the storage class of new objects in a bucket when the request names none.
-func (s *Service) DefaultStorageClass(ctx context.Context, who iam.Principal, bucket string) (string, error) {
-	b, err := s.authorizeBucket(ctx, &who, actGetDefaultClass, bucket, "")
+func (s *ConfigService) DefaultStorageClass(ctx context.Context, who iam.Principal, bucket string) (string, error) {
+	b, err := s.access.authorizeBucket(ctx, &who, actGetDefaultClass, bucket, "")
 	if err == nil {
-		b, err = s.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
+		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
 	}
 	if err != nil {
 		return "", failed("object.DefaultStorageClass", bucket, err)
@@ -28,12 +28,12 @@ func (s *Service) DefaultStorageClass(ctx context.Context, who iam.Principal, bu
 }
 
 // PutDefaultStorageClass sets that class to STANDARD or INTELLIGENT_TIERING. Existing objects do not change.
-func (s *Service) PutDefaultStorageClass(ctx context.Context, who iam.Principal, bucket, class string) error {
+func (s *ConfigService) PutDefaultStorageClass(ctx context.Context, who iam.Principal, bucket, class string) error {
 	return failed("object.PutDefaultStorageClass", bucket, s.putDefaultStorageClass(ctx, &who, bucket, class))
 }
 
-func (s *Service) putDefaultStorageClass(ctx context.Context, who *iam.Principal, name, class string) error {
-	b, err := s.authorizeBucket(ctx, who, actPutDefaultClass, name, "")
+func (s *ConfigService) putDefaultStorageClass(ctx context.Context, who *iam.Principal, name, class string) error {
+	b, err := s.access.authorizeBucket(ctx, who, actPutDefaultClass, name, "")
 	if err != nil {
 		return err
 	}
@@ -44,12 +44,12 @@ func (s *Service) putDefaultStorageClass(ctx context.Context, who *iam.Principal
 	if err != nil {
 		return err
 	}
-	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		p.Class = number
 		batch.Put(b.stateRow, rows.Encode(p))
 		return nil
 	})
-	s.buckets.drop(name)
+	s.catalog.cache.drop(name)
 	return err
 }

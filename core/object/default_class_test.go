@@ -20,10 +20,10 @@ func TestDefaultStorageClass(t *testing.T) {
 	w.bucket("plain")
 	w.put("plain", "cold", []byte("x"))
 	begun := w.begin("before", func(*object.CreateUploadInput) {})
-	must(t, w.PutDefaultStorageClass(ctx, alice, "bkt", "INTELLIGENT_TIERING"))
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
-	must(t, w.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
-	must(t, w.SetBucketQuota(ctx, "bkt", object.Quota{Objects: 100}))
+	must(t, w.Configs.PutDefaultStorageClass(ctx, alice, "bkt", "INTELLIGENT_TIERING"))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
+	must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Objects: 100}))
 	w.close()
 	w = openWorld(t, fs)
 	defer w.close()
@@ -40,7 +40,7 @@ func TestDefaultStorageClass(t *testing.T) {
 		t.Helper()
 		part, err := w.part(key, id, 1, []byte("x"))
 		must(t, err)
-		_, err = w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: key, UploadID: id, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: key, UploadID: id, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
 		must(t, err)
 	}
 	complete("before", begun)
@@ -55,11 +55,11 @@ func TestDefaultStorageClass(t *testing.T) {
 		}
 	}
 	for _, class := range []string{"", "GLACIER", "STANDARD_IA", "x"} {
-		err := w.PutDefaultStorageClass(ctx, alice, "bkt", class)
+		err := w.Configs.PutDefaultStorageClass(ctx, alice, "bkt", class)
 		wantErr(t, err, errs.Invalid, bucketconfig.MalformedDocument)
 	}
 	for bucket, want := range map[string]string{"bkt": "INTELLIGENT_TIERING", "plain": "STANDARD"} {
-		if got, err := w.DefaultStorageClass(ctx, alice, bucket); err != nil || got != want {
+		if got, err := w.Configs.DefaultStorageClass(ctx, alice, bucket); err != nil || got != want {
 			t.Errorf("%s: %s %v", bucket, got, err)
 		}
 	}

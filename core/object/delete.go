@@ -25,7 +25,7 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 	if in.VersionID != "" {
 		action = actDeleteObjectVersion
 	}
-	b, err := s.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: action, key: in.Key, version: in.VersionID})
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: action, key: in.Key, version: in.VersionID})
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 	}
 	if in.Conditions.IfMatch != "" {
 		// The result reveals whether the object has an ETag, so this needs permission to read it.
-		if err := s.allowVersion(ctx, who, byVersion(in.VersionID, actGetObject, actGetObjectVersion), b, in.Key, in.VersionID); err != nil {
+		if err := s.access.allowVersion(ctx, who, byVersion(in.VersionID, actGetObject, actGetObjectVersion), b, in.Key, in.VersionID); err != nil {
 			return nil, err
 		}
 	}
@@ -49,7 +49,7 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 		}
 	}
 	var res DeleteResult
-	err = s.change(ctx, b, in.Key, func(tx *keyTx) error {
+	err = s.writer.change(ctx, b, in.Key, func(tx *keyTx) error {
 		res = DeleteResult{}
 		if in.BypassGovernance {
 			tx.bypass = who
@@ -121,7 +121,7 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 	}
 	// The version is really absent only if the current version has not changed. Otherwise it may have become the current one
 	// in between.
-	v, err := tx.s.kv.Get(tx.ctx, tx.shard(), tx.row)
+	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
 		return err
 	}

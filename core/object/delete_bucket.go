@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -11,22 +12,22 @@ import (
 )
 
 // DeleteBucket deletes an empty bucket and aborts its multipart uploads.
-func (s *Service) DeleteBucket(ctx context.Context, who iam.Principal, name string) error {
+func (s *BucketService) DeleteBucket(ctx context.Context, who iam.Principal, name string) error {
 	return failed("object.DeleteBucket", name, s.deleteBucket(ctx, &who, name))
 }
 
-func (s *Service) deleteBucket(ctx context.Context, who *iam.Principal, name string) error {
-	if _, err := s.authorizeBucket(ctx, who, actDeleteBucket, name, ""); err != nil {
+func (s *BucketService) deleteBucket(ctx context.Context, who *iam.Principal, name string) error {
+	if _, err := s.access.authorizeBucket(ctx, who, actDeleteBucket, name, ""); err != nil {
 		return err
 	}
-	mu := s.names.of(0, name)
+	mu := s.nameLocks.of(0, name)
 	mu.Lock()
 	defer mu.Unlock()
 	if err := s.resumeIntent(ctx, name); err != nil {
 		return err
 	}
-	s.buckets.drop(name)
-	b, err := s.authorizeBucket(ctx, who, actDeleteBucket, name, "")
+	s.catalog.cache.drop(name)
+	b, err := s.access.authorizeBucket(ctx, who, actDeleteBucket, name, "")
 	if err != nil {
 		return err
 	}
@@ -45,12 +46,12 @@ func (s *Service) deleteBucket(ctx context.Context, who *iam.Principal, name str
 		}
 		return err
 	}
-	s.buckets.drop(name)
+	s.catalog.cache.drop(name)
 	return s.finishDelete(ctx, name, intended.Data)
 }
 
 // checkEmpty returns an error if the bucket has versions or delete markers.
-func (s *Service) checkEmpty(ctx context.Context, b *bucket) error {
+func (s *BucketService) checkEmpty(ctx context.Context, b *bucket) error {
 	view, err := b.shards.View(ctx, s.kv)
 	if err != nil {
 		return err
@@ -73,14 +74,14 @@ func (s *Service) checkEmpty(ctx context.Context, b *bucket) error {
 	return nil
 }
 
-func (s *Service) writeDeleteIntent(ctx context.Context, name string, id rows.BucketID) (kv.Value, error) {
+func (s *BucketService) writeDeleteIntent(ctx context.Context, name string, id rows.BucketID) (kv.Value, error) {
 	v, err := s.kv.Get(ctx, kv.Control, rows.NameKey(name))
 	if errors.Is(err, kv.ErrNotFound) {
 		return v, noSuchBucket(name)
 	} else if err != nil {
 		return v, err
 	}
-	in := rows.Intent{Kind: intentDelete, Started: s.now().UnixMilli()}
+	in := rows.Intent{Kind: intentDelete, Started: time.Now().UnixMilli()}
 	if err := rows.Decode(v.Data, &in.Bucket); err != nil {
 		return v, err
 	}
@@ -105,7 +106,7 @@ func (s *Service) writeDeleteIntent(ctx context.Context, name string, id rows.Bu
 // removeBucketState deletes the bucket state. This commit decides the deletion: after it no write to the bucket can succeed.
 // It is conditioned on the number of versions being zero. Every write changes that counter in its own commit, so the bucket
 // is really empty.
-func (s *Service) removeBucketState(ctx context.Context, b *bucket, intended kv.Index) error {
+func (s *BucketService) removeBucketState(ctx context.Context, b *bucket, intended kv.Index) error {
 	for {
 		// In this order: resolveIntent rewrites the intent and then the state.
 		state, err := s.kv.Get(ctx, b.shards.Home(), b.stateRow)
@@ -123,7 +124,7 @@ func (s *Service) removeBucketState(ctx context.Context, b *bucket, intended kv.
 		if !errors.Is(err, kv.ErrConditionFailed) {
 			return err
 		}
-		if err := s.checkBucketExists(ctx, b); err != nil {
+		if err := s.catalog.checkBucketExists(ctx, b); err != nil {
 			return err
 		}
 		if err := s.checkEmpty(ctx, b); err != nil {

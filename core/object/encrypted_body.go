@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -19,9 +20,9 @@ var sealedRooms = sync.Pool{New: func() any { return new([sealedRead * rows.Encr
 // encryptedBody decrypts an encrypted body in blobs, or a range of it. It reads one stream after the other, and of each one
 // only the blocks that it needs. It must not be used by several goroutines at once.
 type encryptedBody struct {
-	s      *Service
+	bodies *bodyStore
 	ctx    context.Context
-	reader readerKey
+	reader bloblease.Read
 	key    kms.DataKey
 	layers int
 	closed bool
@@ -42,10 +43,10 @@ type encryptedBody struct {
 
 // openEncrypted opens length bytes of an encrypted body, beginning at offset. The collector keeps the blobs until the body
 // is closed. The body remains readable after ctx has ended.
-func (s *Service) openEncrypted(ctx context.Context, reader readerKey, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64) (Body, error) {
-	b := &encryptedBody{s: s, ctx: context.WithoutCancel(ctx), reader: reader, key: *key, layers: encryptionLayers(&r.Detail), skip: offset, left: length}
+func (bs *bodyStore) openEncrypted(ctx context.Context, reader bloblease.Read, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64) (Body, error) {
+	b := &encryptedBody{bodies: bs, ctx: context.WithoutCancel(ctx), reader: reader, key: *key, layers: encryptionLayers(&r.Detail), skip: offset, left: length}
 	b.buffer = sealedRooms.Get().(*[sealedRead * rows.EncryptedBlock]byte)
-	s.leases.acquire(reader.leases()...)
+	bs.leases.AcquireRead(reader)
 	err := b.begin(r, m, offset)
 	if err == nil {
 		err = b.fill() // report missing blobs before the response begins
@@ -127,8 +128,8 @@ func (b *encryptedBody) open() error {
 }
 
 func (b *encryptedBody) openPieces(pieces []blobref.Ref, from, length int64) error {
-	b.s.leases.acquire(b.reader.leases()...) // once more, because closing the blobBody releases them, too
-	b.cur = &blobBody{s: b.s, ctx: b.ctx, reader: b.reader, left: length, pieces: pieces, skip: from}
+	b.bodies.leases.AcquireRead(b.reader) // once more, because closing the blobBody releases them, too
+	b.cur = &blobBody{bodies: b.bodies, ctx: b.ctx, reader: b.reader, left: length, pieces: pieces, skip: from}
 	b.curLeft = length
 	return b.cur.advance()
 }
@@ -191,7 +192,7 @@ func (b *encryptedBody) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	if err := b.fill(); err != nil {
-		return 0, failed("object.Get", b.reader.key, err)
+		return 0, failed("object.Get", b.reader.Key, err)
 	}
 	n := copy(p, b.plain)
 	b.consume(n)
@@ -206,7 +207,7 @@ func (b *encryptedBody) WriteTo(w io.Writer) (int64, error) {
 	var done int64
 	for b.left > 0 {
 		if err := b.fill(); err != nil {
-			return done, failed("object.Get", b.reader.key, err)
+			return done, failed("object.Get", b.reader.Key, err)
 		}
 		n, err := w.Write(b.plain)
 		done += int64(n)
@@ -237,6 +238,6 @@ func (b *encryptedBody) Close() error {
 	clear(b.buffer[:])
 	sealedRooms.Put(b.buffer)
 	b.buffer, b.plain, b.sealed = nil, nil, nil
-	b.s.leases.release(b.reader.leases()...)
+	b.bodies.leases.ReleaseRead(b.reader)
 	return err
 }

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
@@ -154,15 +155,23 @@ func maskETag(m EncryptionMethod, key *kms.DataKey, sum *[16]byte) {
 	}
 }
 
+// keyring chooses how a new object is encrypted, and generates and opens data keys on behalf of principals.
+type keyring struct {
+	kms               *kms.Service // nil if only SSE-C is available
+	iam               Authority
+	defaultEncryption EncryptionMethod
+	dialect           *compat.Dialect
+}
+
 // newEnvelope determines how a new object in b is encrypted, and generates its data key.
-func (s *Service) newEnvelope(ctx context.Context, who *iam.Principal, b *bucket, key string, requested *Encryption) (*envelope, error) {
+func (kr *keyring) newEnvelope(ctx context.Context, who *iam.Principal, b *bucket, key string, requested *Encryption) (*envelope, error) {
 	if requested.Invalid != nil {
 		return nil, requested.Invalid
 	}
 	use := *requested
 	implied := use.Method == EncryptNone
 	if implied {
-		d := b.Encryption.or(s.cfg.DefaultEncryption)
+		d := b.Encryption.or(kr.defaultEncryption)
 		if d.Method == EncryptNone {
 			return &plainEnvelope, nil
 		}
@@ -181,30 +190,30 @@ func (s *Service) newEnvelope(ctx context.Context, who *iam.Principal, b *bucket
 		e.customer = use.Customer.MD5()
 		return e, nil
 	}
-	if s.cfg.Keys == nil {
+	if kr.kms == nil {
 		return nil, errs.New(errs.NotImplemented, "", "There is no key service")
 	}
 	id := kms.ManagedKey
 	if e.method.usesKMS() {
-		if use.KeyID == "" && !implied && s.cfg.Dialect.KMSKeyMustBeNamed {
+		if use.KeyID == "" && !implied && kr.dialect.KMSKeyMustBeNamed {
 			return nil, invalidArgument("Server Side Encryption with KMS managed key requires HTTP header x-amz-server-side-encryption-aws-kms-key-id")
 		}
 		if err := checkContext(use.Context); err != nil {
 			return nil, err
 		}
-		k, err := s.keyFor(ctx, who, b, use.KeyID)
+		k, err := kr.keyFor(ctx, who, b, use.KeyID)
 		if err != nil {
 			return nil, err
 		}
 		id, e.keyID, e.context = k.ID, k.ARN, use.Context
 		// A bucket key would be shared by the two layers, which must be independent. AWS does not offer this either.
 		e.bucketKey = use.BucketKey != nil && *use.BucketKey && e.method == EncryptKMS
-		if err := s.allowKey(ctx, who, actGenerateDataKey, k, objectName{b.Name, key}.encryptionContext(e.context, e.bucketKey)); err != nil {
+		if err := kr.allowKey(ctx, who, actGenerateDataKey, k, objectName{b.Name, key}.encryptionContext(e.context, e.bucketKey)); err != nil {
 			return nil, err
 		}
 	}
 	var err error
-	e.key, e.sealed, err = s.cfg.Keys.Generate(ctx, id, keyContext(e.method, e.context))
+	e.key, e.sealed, err = kr.kms.Generate(ctx, id, keyContext(e.method, e.context))
 	return e, err
 }
 
@@ -217,7 +226,7 @@ func keyContext(m EncryptionMethod, context string) []byte {
 }
 
 // keyFor returns the key of the key service that a request or a bucket names.
-func (s *Service) keyFor(ctx context.Context, who *iam.Principal, b *bucket, name string) (kms.Key, error) {
+func (kr *keyring) keyFor(ctx context.Context, who *iam.Principal, b *bucket, name string) (kms.Key, error) {
 	account := cmp.Or(who.AccountID, b.Owner.AccountID) // principals of services have no account
 	if who.Anonymous {
 		if name == "" || !strings.HasPrefix(name, "arn:") {
@@ -225,7 +234,7 @@ func (s *Service) keyFor(ctx context.Context, who *iam.Principal, b *bucket, nam
 		}
 		account = b.Owner.AccountID
 	}
-	k, err := s.cfg.Keys.Resolve(ctx, account, name)
+	k, err := kr.kms.Resolve(ctx, account, name)
 	if errs.ReasonOf(err) == kms.NotFound && kms.Foreign(account, name) {
 		err = foreignKeyDenied(nil)
 	}
@@ -240,11 +249,11 @@ func unsignedKMS() error {
 }
 
 // allowKey checks that a principal may use a key through S3, with an encryption context.
-func (s *Service) allowKey(ctx context.Context, who *iam.Principal, action string, k kms.Key, pairs map[string]string) error {
+func (kr *keyring) allowKey(ctx context.Context, who *iam.Principal, action string, k kms.Key, pairs map[string]string) error {
 	if who.Anonymous {
 		return unsignedKMS()
 	}
-	err := k.AuthorizeService(ctx, s.cfg.IAM.Authorize, kms.Use{Principal: who, Action: action, Via: "s3", Context: pairs})
+	err := k.AuthorizeService(ctx, kr.iam.Authorize, kms.Use{Principal: who, Action: action, Via: "s3", Context: pairs})
 	if k.Account != who.AccountID && errs.KindOf(err) == errs.Denied {
 		return foreignKeyDenied(err)
 	}
@@ -299,7 +308,7 @@ func checkContext(v string) error {
 
 // admitReader returns an error if the encryption parameters of a read do not match those of the object. With SSE-C it also
 // opens the data key, because only this shows whether the customer's key is the right one. It opens no other data keys.
-func (s *Service) admitReader(d *rows.Detail, key *CustomerKey) error {
+func (kr *keyring) admitReader(d *rows.Detail, key *CustomerKey) error {
 	switch {
 	case EncryptionMethod(d.Enc) != EncryptCustomer:
 		if key != nil {
@@ -310,7 +319,7 @@ func (s *Service) admitReader(d *rows.Detail, key *CustomerKey) error {
 		return invalidRequest("The object was stored using a form of Server Side Encryption. The correct parameters must be provided to retrieve the object.")
 	}
 	_, err := openCustomer(d, key)
-	if err != nil && s.cfg.Dialect.OtherCustomerKeyInvalid {
+	if err != nil && kr.dialect.OtherCustomerKeyInvalid {
 		return invalidArgument("The calculated MD5 hash of the key did not match the hash that was provided.")
 	}
 	return err
@@ -327,22 +336,22 @@ func openCustomer(d *rows.Detail, key *CustomerKey) (kms.DataKey, error) {
 }
 
 // dataKey decrypts the data key of an object. The caller must have called admitReader.
-func (s *Service) dataKey(ctx context.Context, who *iam.Principal, of objectName, d *rows.Detail, key *CustomerKey) (kms.DataKey, error) {
+func (kr *keyring) dataKey(ctx context.Context, who *iam.Principal, of objectName, d *rows.Detail, key *CustomerKey) (kms.DataKey, error) {
 	m := EncryptionMethod(d.Enc)
 	switch {
 	case m == EncryptCustomer:
 		return openCustomer(d, key)
-	case s.cfg.Keys == nil:
+	case kr.kms == nil:
 		return kms.DataKey{}, errs.New(errs.NotImplemented, "", "There is no key service")
 	case m == EncryptS3:
-		return s.cfg.Keys.Open(ctx, kms.ManagedKey, d.EncKey, keyContext(m, ""))
+		return kr.kms.Open(ctx, kms.ManagedKey, d.EncKey, keyContext(m, ""))
 	}
-	k, err := s.cfg.Keys.Resolve(ctx, who.AccountID, d.EncID)
+	k, err := kr.kms.Resolve(ctx, who.AccountID, d.EncID)
 	if err != nil {
 		return kms.DataKey{}, err
 	}
-	if err := s.allowKey(ctx, who, actDecrypt, k, of.encryptionContext(d.EncContext, d.EncBucketKey)); err != nil {
+	if err := kr.allowKey(ctx, who, actDecrypt, k, of.encryptionContext(d.EncContext, d.EncBucketKey)); err != nil {
 		return kms.DataKey{}, err
 	}
-	return s.cfg.Keys.Open(ctx, k.ID, d.EncKey, keyContext(m, d.EncContext))
+	return kr.kms.Open(ctx, k.ID, d.EncKey, keyContext(m, d.EncContext))
 }

@@ -105,7 +105,7 @@ func TestEncryptedMultipart(t *testing.T) {
 		t.Run(method, func(t *testing.T) {
 			w := newWorld(t, evenBlobs, func(c *object.Config) { c.MinPartSize = 1 })
 			w.bucket("bkt")
-			up, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "k", Encryption: enc})
+			up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "k", Encryption: enc})
 			must(t, err)
 			if up.Encryption.Method != enc.Method {
 				t.Errorf("upload = %+v", up.Encryption)
@@ -114,13 +114,13 @@ func TestEncryptedMultipart(t *testing.T) {
 			complete := &object.CompleteInput{Bucket: "bkt", Key: "k", UploadID: up.UploadID}
 			for i, size := range []int{100, 65520, 65521, 2, 700_000, 0} {
 				data := body(i, size)
-				part, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "k", UploadID: up.UploadID, PartNumber: 3*i + 1,
+				part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "k", UploadID: up.UploadID, PartNumber: 3*i + 1,
 					Body: bytes.NewReader(data), Size: int64(size), Customer: enc.Customer})
 				must(t, err)
 				whole = append(whole, data...)
 				complete.Parts = append(complete.Parts, object.CompletePart{Number: 3*i + 1, ETag: part.ETag})
 			}
-			res, err := w.CompleteUpload(ctx, alice, complete)
+			res, err := w.Uploads.CompleteUpload(ctx, alice, complete)
 			must(t, err)
 			if res.Encryption.Method != enc.Method {
 				t.Errorf("completed = %+v", res.Encryption)
@@ -200,9 +200,9 @@ func TestStoredBytesTellNothing(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWorld(t, fs)
 	w.bucket("bkt")
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	w.bucket("default")
-	must(t, w.PutBucketEncryption(ctx, alice, "default", object.BucketEncryption{Method: object.EncryptKMS}))
+	must(t, w.Configs.PutBucketEncryption(ctx, alice, "default", object.BucketEncryption{Method: object.EncryptKMS}))
 	needle := func() []byte {
 		b := make([]byte, 24)
 		rand.Read(b)
@@ -223,13 +223,13 @@ func TestStoredBytesTellNothing(t *testing.T) {
 	}
 	parts := func(name string, enc object.Encryption, complete bool) {
 		t.Helper()
-		up, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: name, Encryption: enc})
+		up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: name, Encryption: enc})
 		must(t, err)
 		data := secret(100_000)
-		part, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: name, UploadID: up.UploadID, PartNumber: 1, Body: bytes.NewReader(data), Size: int64(len(data)), Customer: enc.Customer})
+		part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: name, UploadID: up.UploadID, PartNumber: 1, Body: bytes.NewReader(data), Size: int64(len(data)), Customer: enc.Customer})
 		must(t, err)
 		if complete {
-			_, err = w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: name, UploadID: up.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+			_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: name, UploadID: up.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
 			must(t, err)
 		}
 	}
@@ -340,12 +340,12 @@ func TestCustomerKeysAreChecked(t *testing.T) {
 	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(body(1, 10)), Size: 10, Encryption: enc})
 	must(t, err)
 	w.put("bkt", "plain", body(1, 10))
-	up, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "u", Encryption: enc})
+	up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "u", Encryption: enc})
 	must(t, err)
-	plain, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "p"})
+	plain, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "p"})
 	must(t, err)
 	part := func(key, id string, c *object.CustomerKey) error {
-		_, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: id, PartNumber: 1,
+		_, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: id, PartNumber: 1,
 			Body: bytes.NewReader(body(1, 10)), Size: 10, Customer: c})
 		return err
 	}
@@ -397,11 +397,11 @@ func TestCustomerKeysAreChecked(t *testing.T) {
 func TestBucketEncryption(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
-	_, err := w.BucketEncryption(ctx, alice, "bkt")
+	_, err := w.Configs.BucketEncryption(ctx, alice, "bkt")
 	reason(t, err, object.NoSuchEncryption)
 	on := object.BucketEncryption{Method: object.EncryptKMS, BucketKey: true, BlockCustomer: true}
-	must(t, w.PutBucketEncryption(ctx, alice, "bkt", on))
-	if got, err := w.BucketEncryption(ctx, alice, "bkt"); err != nil || got != on {
+	must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", on))
+	if got, err := w.Configs.BucketEncryption(ctx, alice, "bkt"); err != nil || got != on {
 		t.Errorf("configuration = %+v, %v", got, err)
 	}
 	res := w.put("bkt", "k", body(1, 10))
@@ -429,12 +429,12 @@ func TestBucketEncryption(t *testing.T) {
 		}
 	}
 	// The versioning state is stored in the same row.
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
-	if got, err := w.BucketEncryption(ctx, alice, "bkt"); err != nil || got != on {
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	if got, err := w.Configs.BucketEncryption(ctx, alice, "bkt"); err != nil || got != on {
 		t.Errorf("after versioning: %+v, %v", got, err)
 	}
-	must(t, w.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{}))
-	if v, err := w.BucketVersioning(ctx, alice, "bkt"); err != nil || v != object.VersioningEnabled {
+	must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{}))
+	if v, err := w.Configs.BucketVersioning(ctx, alice, "bkt"); err != nil || v != object.VersioningEnabled {
 		t.Errorf("versioning = %v, %v", v, err)
 	}
 	res = w.put("bkt", "k", body(1, 10))
@@ -442,8 +442,8 @@ func TestBucketEncryption(t *testing.T) {
 		t.Errorf("put without default = %+v", res.Encryption)
 	}
 	w.rules.set("s3:PutEncryptionConfiguration", "s3:GetEncryptionConfiguration", "kms:GenerateDataKey")
-	reason(t, w.PutBucketEncryption(ctx, alice, "bkt", on), object.AccessDenied)
-	_, err = w.BucketEncryption(ctx, alice, "bkt")
+	reason(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", on), object.AccessDenied)
+	_, err = w.Configs.BucketEncryption(ctx, alice, "bkt")
 	reason(t, err, object.AccessDenied)
 	k, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID})
 	must(t, err)
@@ -459,7 +459,7 @@ func TestEncryptionTurnedOnDuringWrite(t *testing.T) {
 	w.bucket("bkt")
 	data := body(1, 100)
 	turn := readerFunc(func(p []byte) (int, error) {
-		must(t, w.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
+		must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
 		return 0, io.EOF
 	})
 	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: io.MultiReader(bytes.NewReader(data), turn), Size: 100})

@@ -3,15 +3,14 @@ package object
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/checksum"
 	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
-	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/core/object/storageclass"
-	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
 // errMoved means that a row or blob of a version is missing because the version was replaced between two reads.
@@ -45,17 +44,17 @@ func (s *Service) get(ctx context.Context, who *iam.Principal, in *GetInput, wit
 		action = actGetObjectVersion
 	}
 	for moves := 0; ; moves++ {
-		b, f, err := s.authorizeObject(ctx, who, in.Bucket, accessRequest{action: action, key: in.Key, version: in.VersionID}, nil)
+		b, f, err := s.access.authorizeObject(ctx, who, in.Bucket, accessRequest{action: action, key: in.Key, version: in.VersionID}, nil)
 		if err != nil {
 			return nil, err
 		}
-		if err := s.admitReader(&f.Detail, in.Customer); err != nil {
-			return nil, s.absentPart(ctx, b, in, f, err)
+		if err := s.keyring.admitReader(&f.Detail, in.Customer); err != nil {
+			return nil, s.reader.absentPart(ctx, b, in, f, err)
 		}
-		if err := in.Conditions.check(f.record, s.now()); err != nil {
+		if err := in.Conditions.check(f.record, time.Now()); err != nil {
 			return nil, err
 		}
-		res := &GetResult{Info: s.info(ctx, b, in.Key, f), Length: f.Size}
+		res := &GetResult{Info: s.reader.info(ctx, b, in.Key, f), Length: f.Size}
 		if f.Detail.LockMode != 0 || f.Detail.Hold != 0 {
 			res.Lock = s.visibleLock(ctx, who, b, in.Key, f.record)
 		}
@@ -63,7 +62,7 @@ func (s *Service) get(ctx context.Context, who *iam.Principal, in *GetInput, wit
 			res.Expires = b.settings.lifecycle.Expiry(f.toVersion(in.Key))
 		}
 		if storageclass.Archived(f.Class) {
-			res.Restore = restoreOf(&f.Detail, s.now())
+			res.Restore = restoreOf(&f.Detail, time.Now())
 			if withBody && !res.Restore.readable() {
 				return nil, archivedState(f.Class, "The operation is not valid for the object's storage class")
 			}
@@ -71,54 +70,20 @@ func (s *Service) get(ctx context.Context, who *iam.Principal, in *GetInput, wit
 		if in.Customer != nil {
 			res.Encryption = encryptionOf(&f.Detail, in.Customer)
 		}
-		err = s.open(ctx, who, b, in, f, res, withBody)
+		err = s.reader.open(ctx, who, b, in, f, res, withBody)
 		switch {
 		case err == nil:
 			if !f.Is(rows.FlagEncrypted) { // an encrypted body still uses the record
-				s.release(f)
+				s.index.release(f)
 			}
 			return res, nil
 		case !isMoved(err):
 			return nil, err
 		}
-		if moves == maxMoves || !s.moved(ctx, b, in.Key, f) {
+		if moves == maxMoves || !s.index.moved(ctx, b, in.Key, f) {
 			return nil, &errs.E{Kind: errs.Corrupt, Msg: "A part of the object is missing.", Err: err}
 		}
 	}
-}
-
-// moved reports whether f is no longer stored where it was found.
-func (s *Service) moved(ctx context.Context, b *bucket, key string, f found) bool {
-	g, err := s.find(ctx, b, key, f.versionID(b.Versioning))
-	return err != nil || g.ID != f.ID
-}
-
-// open determines the part of the body that the request asks for, and opens it if withBody is set.
-func (s *Service) open(ctx context.Context, who *iam.Principal, b *bucket, in *GetInput, f found, res *GetResult, withBody bool) error {
-	var m *rows.Manifest
-	if f.Is(rows.FlagManifest) && (withBody || in.PartNumber != 0) {
-		var err error
-		if m, err = s.manifestOf(ctx, b, in.Key, f.ID); err != nil {
-			return err
-		}
-	}
-	if err := f.slice(&s.cfg.Dialect, in, m, res); err != nil {
-		return err
-	}
-	if !withBody {
-		return nil
-	}
-	var data *kms.DataKey
-	if f.Is(rows.FlagEncrypted) {
-		k, err := s.dataKey(ctx, who, objectName{b.Name, in.Key}, &f.Detail, in.Customer)
-		if err != nil {
-			return err
-		}
-		data = &k
-	}
-	var err error
-	res.Body, err = s.openBody(ctx, b, in.Key, f.record, m, data, res.Offset, res.Length)
-	return err
 }
 
 // slice sets the offset and length in res for the range or part number of the request.
@@ -146,17 +111,6 @@ func (r *record) slice(d *compat.Dialect, in *GetInput, m *rows.Manifest, res *G
 		}
 	}
 	return nil
-}
-
-// absentPart returns the error for a reader without the right key. That is refusal, unless the part does not exist and the
-// dialect reports this first.
-func (s *Service) absentPart(ctx context.Context, b *bucket, in *GetInput, f found, refusal error) error {
-	if s.cfg.Dialect.AbsentPartInvalid && in.PartNumber != 0 {
-		if err := s.open(ctx, nil, b, in, f, &GetResult{}, false); errs.ReasonOf(err) == InvalidPart {
-			return err
-		}
-	}
-	return refusal
 }
 
 func (r *record) absentPart(d *compat.Dialect, number int) error {
@@ -212,15 +166,4 @@ func (r Range) resolve(size int64) (off, n int64, ok bool) {
 		return size - n, n, n > 0
 	}
 	return 0, size, true
-}
-
-// manifestOf opens the manifest of a version.
-func (s *Service) manifestOf(ctx context.Context, b *bucket, key string, id rows.VersionID) (*rows.Manifest, error) {
-	return rows.OpenManifest(func(chunk uint32) ([]byte, error) {
-		v, err := s.kv.Get(ctx, b.shards.Of(key), rows.ChunkKey(b.ID, key, id, chunk))
-		if errors.Is(err, kv.ErrNotFound) {
-			return nil, errMoved
-		}
-		return v.Data, err
-	})
 }

@@ -41,7 +41,7 @@ type uploadedPart struct {
 }
 
 // GetPart opens a part of an upload, whether the upload is completed or not.
-func (s *Service) GetPart(ctx context.Context, who iam.Principal, in *GetPartInput) (*GetPartResult, error) {
+func (s *UploadService) GetPart(ctx context.Context, who iam.Principal, in *GetPartInput) (*GetPartResult, error) {
 	res, err := s.getPart(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.GetPart", in.Key, err)
@@ -49,12 +49,12 @@ func (s *Service) GetPart(ctx context.Context, who iam.Principal, in *GetPartInp
 	return res, nil
 }
 
-func (s *Service) getPart(ctx context.Context, who *iam.Principal, in *GetPartInput) (*GetPartResult, error) {
+func (s *UploadService) getPart(ctx context.Context, who *iam.Principal, in *GetPartInput) (*GetPartResult, error) {
 	action := actGetObject
-	if b, err := s.bucket(ctx, in.Bucket); err == nil && b.Versioning != VersioningOff {
+	if b, err := s.catalog.bucket(ctx, in.Bucket); err == nil && b.Versioning != VersioningOff {
 		action = actGetObjectVersion
 	}
-	b, err := s.authorizeBucket(ctx, who, action, in.Bucket, in.Key)
+	b, err := s.access.authorizeBucket(ctx, who, action, in.Bucket, in.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -72,15 +72,15 @@ func (s *Service) getPart(ctx context.Context, who *iam.Principal, in *GetPartIn
 	}
 }
 
-func (s *Service) readPart(ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput) (*GetPartResult, error) {
-	u, err := s.findUpload(ctx, b, in.Key, in.UploadID)
+func (s *UploadService) readPart(ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput) (*GetPartResult, error) {
+	u, err := s.index.findUpload(ctx, b, in.Key, in.UploadID)
 	var p *uploadedPart
 	switch {
 	case err == nil:
-		if err := s.allow(ctx, who, actGetIncompleteUpload, b, in.Key); err != nil {
+		if err := s.access.allow(ctx, who, actGetIncompleteUpload, b, in.Key); err != nil {
 			return nil, err
 		}
-		p, err = s.partUnderWay(ctx, b, in, u)
+		p, err = s.index.partUnderWay(ctx, b, in, u)
 	case errs.ReasonOf(err) == NoSuchUpload:
 		p, err = s.partOfObject(ctx, who, b, in, err)
 	}
@@ -108,7 +108,7 @@ func (s *Service) readPart(ctx context.Context, who *iam.Principal, b *bucket, i
 	}
 	var data *kms.DataKey
 	if d.Enc != 0 {
-		k, err := s.dataKey(ctx, who, objectName{b.Name, in.Key}, d, nil)
+		k, err := s.keyring.dataKey(ctx, who, objectName{b.Name, in.Key}, d, nil)
 		if err != nil {
 			return nil, err
 		}
@@ -117,28 +117,13 @@ func (s *Service) readPart(ctx context.Context, who *iam.Principal, b *bucket, i
 	}
 	p.record.Size, p.record.salt = p.Size, p.Salt
 	d.Blobs = rows.EncodeRefs(p.Pieces)
-	res.Body, err = s.openBody(ctx, b, in.Key, &p.record, nil, data, res.Offset, res.Length)
+	res.Body, err = s.bodies.openBody(ctx, b, in.Key, &p.record, nil, data, res.Offset, res.Length)
 	return res, err
-}
-
-// partUnderWay returns a part of an upload that is not completed.
-func (s *Service) partUnderWay(ctx context.Context, b *bucket, in *GetPartInput, u *upload) (*uploadedPart, error) {
-	v, err := s.kv.Get(ctx, b.shards.Of(in.Key), rows.PartKey(b.ID, in.Key, u.id, in.PartNumber))
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, noSuchPart(in)
-	} else if err != nil {
-		return nil, err
-	}
-	var r rows.UploadedPart
-	if err := r.Decode(v.Data); err != nil {
-		return nil, err
-	}
-	return &uploadedPart{Part: r.Part, class: u.Class, record: record{Version: rows.Version{ID: r.WriteID, Modified: r.Modified, Detail: u.Detail}}}, nil
 }
 
 // partOfObject returns a part of the object that an upload became. If there is no such object any more, it returns the error
 // absence.
-func (s *Service) partOfObject(ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput, absence error) (*uploadedPart, error) {
+func (s *UploadService) partOfObject(ctx context.Context, who *iam.Principal, b *bucket, in *GetPartInput, absence error) (*uploadedPart, error) {
 	id, ok := rows.ParseVersionID(in.UploadID)
 	if !ok {
 		return nil, absence
@@ -155,7 +140,7 @@ func (s *Service) partOfObject(ctx context.Context, who *iam.Principal, b *bucke
 	}
 	var made rows.VersionID
 	copy(made[:], done.ID)
-	f, err := s.find(ctx, b, in.Key, made.String())
+	f, err := s.index.find(ctx, b, in.Key, made.String())
 	if errs.KindOf(err) == errs.NotFound {
 		return nil, absence
 	} else if err != nil {
@@ -169,7 +154,7 @@ func (s *Service) partOfObject(ctx context.Context, who *iam.Principal, b *bucke
 	if !f.latest {
 		q.version = f.versionID(b.Versioning)
 	}
-	if _, g, err := s.authorizeObject(ctx, who, in.Bucket, q, nil); err != nil {
+	if _, g, err := s.access.authorizeObject(ctx, who, in.Bucket, q, nil); err != nil {
 		return nil, err
 	} else if g.ID != f.ID {
 		return nil, errMoved
@@ -177,7 +162,7 @@ func (s *Service) partOfObject(ctx context.Context, who *iam.Principal, b *bucke
 	if storageclass.Archived(f.Class) { // even if it is restored
 		return nil, archivedState(f.Class, "The operation is not valid for the object's storage class")
 	}
-	m, err := s.manifestOf(ctx, b, in.Key, f.ID)
+	m, err := s.index.manifestOf(ctx, b, in.Key, f.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -16,7 +16,7 @@ func TestGetPart(t *testing.T) {
 	w.bucket("bkt")
 	read := func(in object.GetPartInput) (string, *object.GetPartResult, error) {
 		in.Bucket, in.Key = "bkt", "k"
-		res, err := w.GetPart(ctx, alice, &in)
+		res, err := w.Uploads.GetPart(ctx, alice, &in)
 		if err != nil {
 			return "", nil, err
 		}
@@ -28,7 +28,7 @@ func TestGetPart(t *testing.T) {
 			one, two := body(1, 5*blobSize+3), body(2, 10)
 			var parts []object.CompletePart
 			for n, data := range [][]byte{one, two} {
-				res, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "k", UploadID: id, PartNumber: n + 1, Body: bytes.NewReader(data), Size: int64(len(data)), Customer: enc.Customer})
+				res, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "k", UploadID: id, PartNumber: n + 1, Body: bytes.NewReader(data), Size: int64(len(data)), Customer: enc.Customer})
 				must(t, err)
 				parts = append(parts, object.CompletePart{Number: n + 1, ETag: res.ETag})
 			}
@@ -39,7 +39,7 @@ func TestGetPart(t *testing.T) {
 			}
 			for _, completed := range []bool{false, true} {
 				if completed {
-					_, err := w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "k", UploadID: id, Parts: parts})
+					_, err := w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "k", UploadID: id, Parts: parts})
 					must(t, err)
 				}
 				got, res, err := read(object.GetPartInput{UploadID: id, PartNumber: 1})
@@ -61,7 +61,7 @@ func TestGetPart(t *testing.T) {
 	id := w.begin("k", func(*object.CreateUploadInput) {})
 	_, err := w.part("k", id, 1, body(3, 2*blobSize))
 	must(t, err)
-	res, err := w.GetPart(ctx, alice, &object.GetPartInput{Bucket: "bkt", Key: "k", UploadID: id, PartNumber: 1})
+	res, err := w.Uploads.GetPart(ctx, alice, &object.GetPartInput{Bucket: "bkt", Key: "k", UploadID: id, PartNumber: 1})
 	must(t, err)
 	_, err = w.part("k", id, 1, []byte("in its place"))
 	must(t, err)
@@ -74,7 +74,7 @@ func TestGetPart(t *testing.T) {
 	_, _, err = read(object.GetPartInput{UploadID: id, PartNumber: 1})
 	wantErr(t, err, errs.Denied, "AccessDenied")
 	w.rules.set()
-	must(t, w.AbortUpload(ctx, alice, "bkt", "k", id))
+	must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "k", id))
 	_, _, err = read(object.GetPartInput{UploadID: id, PartNumber: 1})
 	wantErr(t, err, errs.NotFound, object.NoSuchUpload)
 }

@@ -56,43 +56,43 @@ type blobPlacer struct {
 
 // ingest reads a body and verifies it. It keeps small bodies in memory and writes larger ones to blobs. After an error it
 // deletes the blobs it has written.
-func (s *Service) ingest(ctx context.Context, src *bodySource, pl *blobPlacer) (*storedBody, error) {
+func (bs *bodyStore) ingest(ctx context.Context, src *bodySource, pl *blobPlacer) (*storedBody, error) {
 	in := &storedBody{}
 	algs, err := src.algorithms(in.algs[:0])
 	if err != nil {
 		return nil, err
 	}
 	if src.size < 0 || src.size > int64(src.inline) {
-		if s.bodies.uploads.Add(1) > int64(s.cfg.MaxUploads) {
-			s.bodies.uploads.Add(-1)
+		if bs.pools.uploads.Add(1) > int64(bs.maxUploads) {
+			bs.pools.uploads.Add(-1)
 			return nil, errBusy
 		}
-		defer s.bodies.uploads.Add(-1)
+		defer bs.pools.uploads.Add(-1)
 	}
-	h := s.bodies.hasher(algs)
-	defer s.bodies.release(h, algs)
+	h := bs.pools.hasher(algs)
+	defer bs.pools.release(h, algs)
 	switch {
 	case src.cipher != nil:
-		err = s.ingestEncrypted(ctx, src, pl, in, h)
+		err = bs.ingestEncrypted(ctx, src, pl, in, h)
 	case src.size < 0:
-		err = s.ingestUnknownSize(ctx, src, pl, in, h)
+		err = bs.ingestUnknownSize(ctx, src, pl, in, h)
 	case src.size <= int64(src.inline):
 		err = ingestInline(src, in, h)
 	default:
-		err = s.ingestBlobs(ctx, src, pl, in, h)
+		err = bs.ingestBlobs(ctx, src, pl, in, h)
 	}
 	if err == nil {
 		err = src.verify(in, h, algs)
 	}
 	if err != nil {
-		s.dropBlobs(ctx, in.pieces)
+		bs.dropBlobs(ctx, in.pieces)
 		return nil, err
 	}
 	return in, nil
 }
 
 // ingestEncrypted is ingest for a body that is stored encrypted. Checksums and size are those of the plaintext.
-func (s *Service) ingestEncrypted(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
+func (bs *bodyStore) ingestEncrypted(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
 	if src.size >= 0 && src.size <= int64(src.inline) {
 		if err := ingestInline(src, in, h); err != nil || src.size == 0 {
 			return err
@@ -107,10 +107,10 @@ func (s *Service) ingestEncrypted(ctx context.Context, src *bodySource, pl *blob
 	}
 	var err error
 	if src.size < 0 {
-		err = s.ingestUnknownSize(ctx, &sealed, pl, in, nil)
+		err = bs.ingestUnknownSize(ctx, &sealed, pl, in, nil)
 	} else {
 		sealed.size = rows.EncryptedSize(src.size, len(src.cipher.layers))
-		err = s.ingestBlobs(ctx, &sealed, pl, in, nil)
+		err = bs.ingestBlobs(ctx, &sealed, pl, in, nil)
 	}
 	in.size = r.size
 	return err
@@ -179,14 +179,14 @@ func ingestInline(src *bodySource, in *storedBody, h *checksum.MultiHasher) erro
 }
 
 // ingestBlobs writes a body of known size to blobs. While one blob is being committed, it already fills the next one.
-func (s *Service) ingestBlobs(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
-	buf := s.bodies.buffer(src.size)
-	defer s.bodies.put(buf)
+func (bs *bodyStore) ingestBlobs(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
+	buf := bs.pools.buffer(src.size)
+	defer bs.pools.put(buf)
 	defer h.Wait()
 	var behind asyncCommit
 	for left := src.size; left > 0; {
-		size := min(left, s.cfg.BlobSize)
-		w, err := s.writeBlob(ctx, src.body, size, pl, h, buf)
+		size := min(left, bs.blobSize)
+		w, err := bs.writeBlob(ctx, src.body, size, pl, h, buf)
 		if berr := behind.wait(in); err == nil && berr != nil {
 			w.Abort()
 			err = berr
@@ -237,12 +237,12 @@ func (in *storedBody) add(w *blobpool.Writer) {
 }
 
 // writeBlob copies the next size bytes of a body into a new blob.
-func (s *Service) writeBlob(ctx context.Context, body io.Reader, size int64, pl *blobPlacer, h *checksum.MultiHasher, buf []byte) (*blobpool.Writer, error) {
-	w, err := s.blobs.Create(ctx, s.partition(pl), size, pl.owner)
+func (bs *bodyStore) writeBlob(ctx context.Context, body io.Reader, size int64, pl *blobPlacer, h *checksum.MultiHasher, buf []byte) (*blobpool.Writer, error) {
+	w, err := bs.blobs.Create(ctx, bs.partition(pl), size, pl.owner)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.copyHashed(w, body, size, h, buf); err != nil {
+	if err := bs.copyHashed(w, body, size, h, buf); err != nil {
 		w.Abort()
 		return nil, err
 	}
@@ -253,11 +253,11 @@ func (s *Service) writeBlob(ctx context.Context, body io.Reader, size int64, pl 
 //
 // MD5 takes as long as all the rest. So one half of buf is hashed while this goroutine writes it and fills the other half:
 // by a spare core if there is one, and else together with the data of other uploads.
-func (s *Service) copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher, buf []byte) error {
+func (bs *bodyStore) copyHashed(w io.Writer, body io.Reader, size int64, h *checksum.MultiHasher, buf []byte) error {
 	h.Wait()
 	spareCore, next := false, buf
 	if h != nil && size > int64(len(buf)) {
-		spareCore = len(buf) == copyLen && s.bodies.uploads.Load() < int64(runtime.GOMAXPROCS(0))
+		spareCore = len(buf) == copyLen && bs.pools.uploads.Load() < int64(runtime.GOMAXPROCS(0))
 		buf, next = buf[:len(buf)/2], buf[len(buf)/2:]
 	}
 	var hashing sync.WaitGroup
@@ -272,7 +272,7 @@ func (s *Service) copyHashed(w io.Writer, body io.Reader, size int64, h *checksu
 			hashing.Wait()
 			hashing.Go(func() { h.Write(p) })
 		} else if h != nil {
-			h.Start(&s.bodies.md5, p)
+			h.Start(&bs.pools.md5, p)
 		}
 		if _, err := w.Write(p); err != nil {
 			return err
@@ -283,18 +283,18 @@ func (s *Service) copyHashed(w io.Writer, body io.Reader, size int64, h *checksu
 }
 
 // ingestUnknownSize reads a body of unknown size, one buffer at a time.
-func (s *Service) ingestUnknownSize(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
-	buf := s.bodies.buffer(copyLen)
-	defer func() { s.bodies.put(buf) }()
+func (bs *bodyStore) ingestUnknownSize(ctx context.Context, src *bodySource, pl *blobPlacer, in *storedBody, h *checksum.MultiHasher) error {
+	buf := bs.pools.buffer(copyLen)
+	defer func() { bs.pools.put(buf) }()
 	maxSize := src.sizeLimit()
 	for {
 		if len(buf) < copyLen && len(in.pieces) > 0 { // try again, a full one may be free now
-			s.bodies.put(buf)
-			if buf = s.bodies.buffer(copyLen); len(buf) < copyLen && len(in.pieces) >= maxShort {
+			bs.pools.put(buf)
+			if buf = bs.pools.buffer(copyLen); len(buf) < copyLen && len(in.pieces) >= maxShort {
 				return errBusy
 			}
 		}
-		n, err := io.ReadFull(src.body, buf[:min(int64(len(buf)), s.cfg.BlobSize)])
+		n, err := io.ReadFull(src.body, buf[:min(int64(len(buf)), bs.blobSize)])
 		if err != nil && err != io.EOF && err != io.ErrUnexpectedEOF {
 			return bodyError(err)
 		}
@@ -311,7 +311,7 @@ func (s *Service) ingestUnknownSize(ctx context.Context, src *bodySource, pl *bl
 			in.size, in.inline = int64(n), bytes.Clone(buf[:n])
 			return nil
 		}
-		if err := s.writeChunk(ctx, buf[:n], pl, in); err != nil {
+		if err := bs.writeChunk(ctx, buf[:n], pl, in); err != nil {
 			return err
 		}
 		if err != nil {
@@ -320,8 +320,8 @@ func (s *Service) ingestUnknownSize(ctx context.Context, src *bodySource, pl *bl
 	}
 }
 
-func (s *Service) writeChunk(ctx context.Context, data []byte, pl *blobPlacer, in *storedBody) error {
-	w, err := s.blobs.Create(ctx, s.partition(pl), int64(len(data)), pl.owner)
+func (bs *bodyStore) writeChunk(ctx context.Context, data []byte, pl *blobPlacer, in *storedBody) error {
+	w, err := bs.blobs.Create(ctx, bs.partition(pl), int64(len(data)), pl.owner)
 	if err != nil {
 		return err
 	}
@@ -337,10 +337,10 @@ func (s *Service) writeChunk(ctx context.Context, data []byte, pl *blobPlacer, i
 }
 
 // partition returns the partition for the next blob.
-func (s *Service) partition(pl *blobPlacer) blobref.Partition {
+func (bs *bodyStore) partition(pl *blobPlacer) blobref.Partition {
 	row := rows.ChunkKey(pl.bucket, pl.key, pl.id, pl.n)
 	pl.n++
-	return s.blobs.PartitionOf(row)
+	return bs.blobs.PartitionOf(row)
 }
 
 // expectEnd checks that the body ends here. Readers of chunked bodies verify signatures and trailers when they reach the

@@ -21,7 +21,7 @@ const (
 )
 
 // resumeIntents completes or undoes the changes that a crash interrupted.
-func (s *Service) resumeIntents(ctx context.Context) error {
+func (s *BucketService) resumeIntents(ctx context.Context) error {
 	view, err := s.kv.View(ctx, kv.Control)
 	if err != nil {
 		return err
@@ -48,7 +48,7 @@ func (s *Service) resumeIntents(ctx context.Context) error {
 
 // resumeIntent completes or undoes the interrupted creation or deletion of a bucket, if there is one. The caller must hold
 // the lock of the name, unless the service is not open yet. Another node may still be at work, and gets a moment to finish.
-func (s *Service) resumeIntent(ctx context.Context, name string) error {
+func (s *BucketService) resumeIntent(ctx context.Context, name string) error {
 	const pause, tries = 20 * time.Millisecond, 100
 	for try := 0; ; try++ {
 		v, err := s.kv.Get(ctx, kv.Control, rows.IntentKey(name))
@@ -57,7 +57,7 @@ func (s *Service) resumeIntent(ctx context.Context, name string) error {
 		} else if err != nil {
 			return err
 		}
-		if !s.shared() || try == tries {
+		if !s.leases.Shared() || try == tries {
 			return s.resolveIntent(ctx, name, v)
 		}
 		time.Sleep(pause)
@@ -65,7 +65,7 @@ func (s *Service) resumeIntent(ctx context.Context, name string) error {
 }
 
 // rewrite gives a row a new revision, so that commits fail which are conditioned on the old one.
-func (s *Service) rewrite(ctx context.Context, shard kv.Shard, row []byte, v kv.Value) (kv.Index, error) {
+func (s *BucketService) rewrite(ctx context.Context, shard kv.Shard, row []byte, v kv.Value) (kv.Index, error) {
 	var b kv.Batch
 	b.IfRevision(row, v.Revision)
 	b.Put(row, v.Data)
@@ -77,7 +77,7 @@ func (s *Service) rewrite(ctx context.Context, shard kv.Shard, row []byte, v kv.
 // resolveIntent completes or undoes an intent, unless somebody else has taken it over. Its author may be running on another
 // node, or have a commit under way whose outcome is unknown. So the rows on which the deciding commit of the author is
 // conditioned are rewritten first.
-func (s *Service) resolveIntent(ctx context.Context, name string, v kv.Value) error {
+func (s *BucketService) resolveIntent(ctx context.Context, name string, v kv.Value) error {
 	var in rows.Intent
 	err := rows.Decode(v.Data, &in)
 	if err == nil {
@@ -115,7 +115,7 @@ func (s *Service) resolveIntent(ctx context.Context, name string, v kv.Value) er
 }
 
 // checkIntent returns an error if somebody else has taken an intent over.
-func (s *Service) checkIntent(ctx context.Context, name string, rev kv.Index) error {
+func (s *BucketService) checkIntent(ctx context.Context, name string, rev kv.Index) error {
 	v, err := s.kv.Get(ctx, kv.Control, rows.IntentKey(name))
 	if errors.Is(err, kv.ErrNotFound) || err == nil && v.Revision != rev {
 		return operationAborted(name)
@@ -123,7 +123,7 @@ func (s *Service) checkIntent(ctx context.Context, name string, rev kv.Index) er
 	return err
 }
 
-func (s *Service) dropIntent(ctx context.Context, name string, rev kv.Index) error {
+func (s *BucketService) dropIntent(ctx context.Context, name string, rev kv.Index) error {
 	var b kv.Batch
 	b.IfRevision(rows.IntentKey(name), rev)
 	b.Delete(rows.IntentKey(name))
@@ -135,7 +135,7 @@ func (s *Service) dropIntent(ctx context.Context, name string, rev kv.Index) err
 }
 
 // finishDelete does the remaining steps of a deletion after the bucket state was deleted. data is its intent.
-func (s *Service) finishDelete(ctx context.Context, name string, data []byte) error {
+func (s *BucketService) finishDelete(ctx context.Context, name string, data []byte) error {
 	var in rows.Intent
 	if err := rows.Decode(data, &in); err != nil {
 		return err
@@ -152,7 +152,7 @@ func (s *Service) finishDelete(ctx context.Context, name string, data []byte) er
 	deleteConfigs(&b, name)
 	b.Add(rows.AccountCountKey(rec.Account), -1)
 	_, err := s.kv.Commit(ctx, kv.Control, &b)
-	s.buckets.drop(name)
+	s.catalog.cache.drop(name)
 	if errors.Is(err, kv.ErrConditionFailed) {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (s *Service) finishDelete(ctx context.Context, name string, data []byte) er
 
 // purge deletes the remaining rows of a deleted bucket from its shards: uploads and counters. No rows can be added at the
 // same time, because every write is conditioned on the bucket state.
-func (s *Service) purge(ctx context.Context, id rows.BucketID) error {
+func (s *BucketService) purge(ctx context.Context, id rows.BucketID) error {
 	for _, shard := range s.shards.Bucket(id).All() {
 		if err := s.purgeShard(ctx, shard, id); err != nil {
 			return err
@@ -170,7 +170,7 @@ func (s *Service) purge(ctx context.Context, id rows.BucketID) error {
 	return nil
 }
 
-func (s *Service) purgeShard(ctx context.Context, shard kv.Shard, id rows.BucketID) error {
+func (s *BucketService) purgeShard(ctx context.Context, shard kv.Shard, id rows.BucketID) error {
 	for {
 		more, err := s.purgeParts(ctx, shard, id)
 		if err != nil {
@@ -190,7 +190,7 @@ func (s *Service) purgeShard(ctx context.Context, shard kv.Shard, id rows.Bucket
 }
 
 // purgeParts enqueues the blobs of some parts for the collector.
-func (s *Service) purgeParts(ctx context.Context, shard kv.Shard, id rows.BucketID) (more bool, err error) {
+func (s *BucketService) purgeParts(ctx context.Context, shard kv.Shard, id rows.BucketID) (more bool, err error) {
 	const perCommit = 1000
 	view, err := s.kv.View(ctx, shard)
 	if err != nil {
@@ -212,18 +212,7 @@ func (s *Service) purgeParts(ctx context.Context, shard kv.Shard, id rows.Bucket
 	if err != nil || len(b.Ops) == 0 {
 		return false, err
 	}
-	s.enqueueGC(&b, s.now(), refs)
+	enqueueGC(&b, s.grace, refs)
 	_, err = s.kv.Commit(ctx, shard, &b)
 	return true, err
-}
-
-// enqueueGC enqueues blobs for the collector, in entries of limited size.
-func (s *Service) enqueueGC(b *kv.Batch, now time.Time, refs []blobref.Ref) {
-	const perEntry = 4096
-	for len(refs) > 0 {
-		n := min(len(refs), perEntry)
-		g := rows.Garbage{Kind: rows.GarbageRefs, Refs: refs[:n]}
-		b.Put(rows.GarbageKey(now.Add(s.cfg.Grace), rows.NewVersionID(now, rows.VersionID{})), g.Encode())
-		refs = refs[n:]
-	}
 }

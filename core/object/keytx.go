@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -28,11 +27,11 @@ var errAgain = errors.New("object: changed while it was read")
 // keyTx is one attempt to change the versions of a key. It holds what was read, and a batch of changes. The batch is
 // conditioned on everything that was read, so the commit fails if any of it has changed, and a new attempt begins.
 type keyTx struct {
-	s   *Service
-	ctx context.Context
-	b   *bucket
-	key string
-	row []byte // key of the current version's row
+	writer *writer
+	ctx    context.Context
+	b      *bucket
+	key    string
+	row    []byte // key of the current version's row
 
 	cur    *record // the current version, which may be a delete marker; nil if there is none
 	raw    []byte  // cur as it is stored
@@ -48,10 +47,10 @@ type keyTx struct {
 
 	bypass *iam.Principal // principal that asked to bypass governance retention, or nil
 
-	ends   eventCause     // cause to report if a version is deleted
-	marks  eventCause     // cause to report if a delete marker is created
-	posted int            // number of outbox rows in the batch
-	last   rows.VersionID // version ID of the last one
+	ends         eventCause     // cause to report if a version is deleted
+	marks        eventCause     // cause to report if a delete marker is created
+	enqueued     int            // number of outbox rows in the batch
+	lastEnqueued rows.VersionID // ID of the last of these rows
 
 	acts []LifecycleAct // what lifecycle rules do, if the bucket has logging
 
@@ -61,65 +60,9 @@ type keyTx struct {
 	released                 int64 // bytes of parts that the batch itself subtracts from their counter
 }
 
-// change calls fn and commits its batch. After a conflict it does so again, so fn may run several times, each time with the
-// current state.
-func (s *Service) change(ctx context.Context, b *bucket, key string, fn func(tx *keyTx) error) error {
-	for conflicts := 0; ; conflicts++ {
-		if conflicts == queueAfter {
-			mu := s.keys.of(b.ID, key)
-			mu.Lock()
-			defer mu.Unlock()
-		}
-		tx := keyTx{s: s, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key), now: s.now()}
-		tx.batch.Conds, tx.batch.Ops = tx.buffers.conds[:0], tx.buffers.ops[:0]
-		if err := tx.readCurrent(); err != nil {
-			return err
-		}
-		err := fn(&tx)
-		if err != nil && !errors.Is(err, errAgain) {
-			// There will be no commit to find out whether the decision was based on an outdated state of the bucket, so
-			// check it here.
-			if stale, serr := s.isStale(ctx, b); serr != nil {
-				return serr
-			} else if stale {
-				if b, err = s.refresh(ctx, b); err != nil {
-					return err
-				}
-				continue
-			}
-			if errors.Is(err, errNoChange) {
-				return nil
-			}
-			return err
-		}
-		if err == nil {
-			err = tx.commit()
-		}
-		switch {
-		case err == nil:
-			return nil
-		case errors.Is(err, kv.ErrConditionFailed), errors.Is(err, errAgain):
-			if conflicts >= maxConflicts {
-				return errs.New(errs.Conflict, ConditionalConflict,
-					"The conditional request cannot succeed due to a conflicting operation against this resource.").On(key)
-			}
-			if ctx.Err() != nil {
-				return ctx.Err()
-			}
-			if b, err = s.refresh(ctx, b); err != nil {
-				return err
-			}
-		case errors.Is(err, kv.ErrUnknownOutcome) && ctx.Err() == nil && tx.committed():
-			return nil
-		default:
-			return err
-		}
-	}
-}
-
 // readCurrent reads the current version.
 func (tx *keyTx) readCurrent() error {
-	v, err := tx.s.kv.Get(tx.ctx, tx.shard(), tx.row)
+	v, err := tx.writer.kv.Get(tx.ctx, tx.shard(), tx.row)
 	if errors.Is(err, kv.ErrNotFound) {
 		tx.cur, tx.raw, tx.curRev = nil, nil, 0
 		return nil
@@ -145,16 +88,16 @@ func (tx *keyTx) commit() error {
 	tx.batch.IfRevision(tx.b.stateRow, tx.b.revision)
 	tx.batch.IfRevision(tx.row, tx.curRev)
 	tx.addCounters()
-	done, err := tx.s.within(tx.ctx, tx.b, &tx.batch, growth{
+	done, err := tx.writer.quotas.within(tx.ctx, tx.b, &tx.batch, growth{
 		objects: tx.versions - tx.markers, bytes: tx.bytes, parts: tx.uploadBytes - tx.released,
 	})
 	if err != nil {
 		return err
 	}
-	_, err = tx.s.kv.Commit(tx.ctx, tx.shard(), &tx.batch)
+	_, err = tx.writer.kv.Commit(tx.ctx, tx.shard(), &tx.batch)
 	done(err == nil || !outcomeKnown(err))
 	if err == nil {
-		tx.s.outbox.added(tx.posted)
+		tx.writer.outbox.Committed(tx.enqueued)
 	}
 	return err
 }

@@ -31,17 +31,7 @@ const (
 
 // OnLifecycle sets a function that is called for every action of lifecycle rules in buckets with logging, after its commit.
 // f must not block. If the server crashes between the commit and the call, the call is lost.
-func (s *Service) OnLifecycle(f func(LifecycleAct)) { s.life.told.Store(&f) }
-
-func (w *lifecycleWorker) report(acts ...LifecycleAct) {
-	f := w.told.Load()
-	if f == nil {
-		return
-	}
-	for i := range acts {
-		(*f)(acts[i])
-	}
-}
+func (s *Service) OnLifecycle(f func(LifecycleAct)) { s.lifecycleStore.observer.Store(&f) }
 
 // recordLifecycle records the change of r in the transaction, if its cause is a lifecycle rule.
 func (tx *keyTx) recordLifecycle(e bucketconfig.Event, r *record) {

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/object/lifecycle"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
@@ -30,14 +31,14 @@ func (w *world) rules2(bucket string, rules ...bucketconfig.LifecycleRule) {
 			rules[i].Filter = &bucketconfig.Filter{}
 		}
 	}
-	must(w.t, w.PutLifecycle(ctx, alice, bucket, &bucketconfig.Lifecycle{Rules: rules}))
+	must(w.t, w.Configs.PutLifecycle(ctx, alice, bucket, &bucketconfig.Lifecycle{Rules: rules}))
 }
 
 // pass waits for a few days and runs a lifecycle pass.
-func (w *world) pass() object.LifecycleResult {
+func (w *world) pass() lifecycle.Result {
 	w.t.Helper()
 	time.Sleep(10 * testDay)
-	r, err := w.LifecycleOnce(ctx)
+	r, err := w.Lifecycle.RunOnce(ctx)
 	must(w.t, err)
 	return r
 }
@@ -69,7 +70,7 @@ func wantList(t *testing.T, got []string, want ...string) {
 func (w *world) versioned(name string) {
 	w.t.Helper()
 	w.bucket(name)
-	must(w.t, w.SetVersioning(ctx, alice, name, object.VersioningEnabled))
+	must(w.t, w.Configs.SetVersioning(ctx, alice, name, object.VersioningEnabled))
 }
 
 func TestLifecycleFilters(t *testing.T) {
@@ -128,7 +129,7 @@ func TestLifecycleVersions(t *testing.T) {
 	if left := w.collect(time.Hour); left != 0 {
 		t.Errorf("%d blobs left", left)
 	}
-	u, err := w.UsageOf(ctx, alice, "bkt")
+	u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 	must(t, err)
 	if u != (object.Usage{}) {
 		t.Errorf("%+v", u)
@@ -139,9 +140,9 @@ func TestLifecycleSuspended(t *testing.T) {
 	w := lifecycleWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "null", []byte("1"))
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	w.put("bkt", "real", []byte("2"))
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
 	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
 	w.pass()
 	// The null version of "null" was replaced by a null marker. The version of "real" remains below the new marker.
@@ -150,7 +151,7 @@ func TestLifecycleSuspended(t *testing.T) {
 
 func TestLifecycleLock(t *testing.T) {
 	w := lifecycleWorld(t)
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
 	must(t, err)
 	for i, l := range []object.ObjectLock{
 		{Hold: object.HoldOn},
@@ -173,9 +174,9 @@ func TestLifecycleUploads(t *testing.T) {
 	w := lifecycleWorld(t)
 	w.bucket("bkt")
 	for _, key := range []string{"a/1", "a/2", "b/1"} {
-		u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
+		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
 		must(t, err)
-		_, err = w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: 1,
+		_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: 1,
 			Body: bytes.NewReader(make([]byte, 20<<10)), Size: 20 << 10})
 		must(t, err)
 	}
@@ -183,7 +184,7 @@ func TestLifecycleUploads(t *testing.T) {
 	if r := w.pass(); r.Aborted != 2 {
 		t.Errorf("%+v", r)
 	}
-	page, err := w.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
+	page, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
 	must(t, err)
 	if len(page.Uploads) != 1 || page.Uploads[0].Key != "b/1" {
 		t.Errorf("%+v", page.Uploads)
@@ -258,7 +259,7 @@ func TestLifecycleRaces(t *testing.T) {
 			case <-stop:
 				return
 			default:
-				_, err := w.LifecycleOnce(ctx)
+				_, err := w.Lifecycle.RunOnce(ctx)
 				check(t, err)
 			}
 		}
@@ -305,7 +306,7 @@ func TestLifecycleManyAndRestart(t *testing.T) {
 	if page, err = w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", Prefix: "k00001", MaxKeys: 1000}); err != nil || len(page.Entries) != 2 {
 		t.Errorf("%+v %v", page, err)
 	}
-	must(t, w.DeleteBucketConfig(ctx, alice, "bkt", object.ConfigLifecycle))
+	must(t, w.Configs.DeleteBucketConfig(ctx, alice, "bkt", object.ConfigLifecycle))
 	if r := w.pass(); r.Buckets != 0 {
 		t.Errorf("without rules: %+v", r)
 	}
@@ -314,9 +315,9 @@ func TestLifecycleManyAndRestart(t *testing.T) {
 func TestLifecycleRefusals(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
-	wantErr(t, w.PutLifecycle(ctx, alice, "bkt", &bucketconfig.Lifecycle{}), errs.Invalid, bucketconfig.MalformedDocument)
-	wantErr(t, w.PutLifecycle(ctx, bob, "bkt", &bucketconfig.Lifecycle{}), errs.Denied, "AccessDenied")
-	_, err := w.Lifecycle(ctx, alice, "bkt")
+	wantErr(t, w.Configs.PutLifecycle(ctx, alice, "bkt", &bucketconfig.Lifecycle{}), errs.Invalid, bucketconfig.MalformedDocument)
+	wantErr(t, w.Configs.PutLifecycle(ctx, bob, "bkt", &bucketconfig.Lifecycle{}), errs.Denied, "AccessDenied")
+	_, err := w.Configs.Lifecycle(ctx, alice, "bkt")
 	wantErr(t, err, errs.NotFound, object.NoSuchLifecycle)
 }
 
@@ -381,7 +382,7 @@ func TestLifecycleDefaultMinimum(t *testing.T) {
 		w.put("bkt", "small", []byte("x"))
 		conf := &bucketconfig.Lifecycle{MinimumSize: c.config, Rules: []bucketconfig.LifecycleRule{{Enabled: true, Filter: &bucketconfig.Filter{},
 			Transitions: []bucketconfig.Transition{{Days: ptr(1), Class: c.class}}}}}
-		must(t, w.PutLifecycle(ctx, alice, "bkt", conf))
+		must(t, w.Configs.PutLifecycle(ctx, alice, "bkt", conf))
 		w.pass()
 		res, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "small"})
 		must(t, err)

@@ -35,12 +35,12 @@ func (s *Service) List(ctx context.Context, who iam.Principal, in *ListInput) (*
 }
 
 func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (*ListPage, error) {
-	b, err := s.bucket(ctx, in.Bucket)
+	b, err := s.catalog.bucket(ctx, in.Bucket)
 	if err != nil {
-		_, denied := s.authorizeBucket(ctx, who, actListBucket, in.Bucket, "")
+		_, denied := s.access.authorizeBucket(ctx, who, actListBucket, in.Bucket, "")
 		return nil, cmp.Or(denied, err)
 	}
-	if err := s.allowList(ctx, who, actListBucket, b, in.Prefix, in.Delimiter, in.MaxKeys); err != nil {
+	if err := s.access.allowList(ctx, who, actListBucket, b, in.Prefix, in.Delimiter, in.MaxKeys); err != nil {
 		return nil, err
 	}
 	if in.MaxKeys < 0 {
@@ -52,7 +52,7 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 		return nil, err
 	}
 	defer view.Close()
-	if err := s.checkInView(view, b); err != nil {
+	if err := s.catalog.checkInView(view, b); err != nil {
 		return nil, err
 	}
 	page := &ListPage{Region: b.Region}
@@ -60,16 +60,16 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 		return page, nil
 	}
 	query := pageQuery{b.ID, b.shards.Home(), view.Index(), in.Prefix, in.Delimiter, in.StartAfter, max}
-	if page := s.folders.get(query); page != nil {
+	if page := s.prefixPages.get(query); page != nil {
 		return page, nil
 	}
 	l := lister{
 		prefix: []byte(in.Prefix), delimiter: []byte(in.Delimiter), after: []byte(in.StartAfter),
-		page: page, max: max, owners: owners{s: s, ctx: ctx, b: b},
+		page: page, max: max, owners: owners{access: s.access, ctx: ctx, b: b},
 	}
 	l.acquireBuffer(&s.pages)
 	if in.Restores {
-		l.restores = s.now()
+		l.restores = time.Now()
 	}
 	it := view.Scan(rows.Span(rows.FamObject, b.ID, nil))
 	err = l.scan(ctx, it, b.ID)
@@ -80,7 +80,7 @@ func (s *Service) list(ctx context.Context, who *iam.Principal, in *ListInput) (
 		return nil, err
 	}
 	l.finish()
-	s.folders.add(query, page)
+	s.prefixPages.add(query, page)
 	return page, nil
 }
 

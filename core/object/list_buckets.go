@@ -12,7 +12,7 @@ import (
 )
 
 // ListBuckets returns a page of the buckets that the caller's account owns, sorted by name.
-func (s *Service) ListBuckets(ctx context.Context, who iam.Principal, in ListBucketsInput) (*ListBucketsPage, error) {
+func (s *BucketService) ListBuckets(ctx context.Context, who iam.Principal, in ListBucketsInput) (*ListBucketsPage, error) {
 	page, err := s.listBuckets(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.ListBuckets", "", err)
@@ -20,8 +20,8 @@ func (s *Service) ListBuckets(ctx context.Context, who iam.Principal, in ListBuc
 	return page, nil
 }
 
-func (s *Service) listBuckets(ctx context.Context, who *iam.Principal, in ListBucketsInput) (*ListBucketsPage, error) {
-	if err := s.cfg.IAM.Authorize(ctx, iam.Request{Principal: *who, Action: actListAllMyBuckets, Resource: arnPrefix + "*"}); err != nil {
+func (s *BucketService) listBuckets(ctx context.Context, who *iam.Principal, in ListBucketsInput) (*ListBucketsPage, error) {
+	if err := s.iam.Authorize(ctx, iam.Request{Principal: *who, Action: actListAllMyBuckets, Resource: arnPrefix + "*"}); err != nil {
 		return nil, err
 	}
 	if in.Max < 0 || in.Max > MaxListBuckets {
@@ -50,7 +50,7 @@ func (s *Service) listBuckets(ctx context.Context, who *iam.Principal, in ListBu
 			break
 		}
 		b := toBucket(&rec, string(it.Key()[len(head):]))
-		if region := b.Region; in.Region != "" && in.Region != region && (region != "" || in.Region != s.cfg.Region) {
+		if region := b.Region; in.Region != "" && in.Region != region && (region != "" || in.Region != s.region) {
 			continue
 		}
 		if len(page.Buckets) == max {
@@ -66,13 +66,22 @@ func (s *Service) listBuckets(ctx context.Context, who *iam.Principal, in ListBu
 }
 
 // HeadBucket describes a bucket.
-func (s *Service) HeadBucket(ctx context.Context, who iam.Principal, name string) (Bucket, error) {
-	b, err := s.authorizeBucket(ctx, &who, actListBucket, name, "")
+func (s *BucketService) HeadBucket(ctx context.Context, who iam.Principal, name string) (Bucket, error) {
+	b, err := s.access.authorizeBucket(ctx, &who, actListBucket, name, "")
 	if err == nil {
-		err = s.checkBucketExists(ctx, b)
+		err = s.catalog.checkBucketExists(ctx, b)
 	}
 	if err != nil {
 		return Bucket{}, failed("object.HeadBucket", name, err)
 	}
 	return b.Bucket, nil
+}
+
+// Owner returns the owner of a bucket. Front ends use it to check the account that a client expects. It does not authorize.
+func (s *BucketService) Owner(ctx context.Context, name string) (Owner, error) {
+	b, err := s.catalog.bucket(ctx, name)
+	if err != nil {
+		return Owner{}, failed("object.Owner", name, err)
+	}
+	return b.Owner, nil
 }

@@ -16,7 +16,7 @@ func TestRepeatedListingOfFolders(t *testing.T) {
 		must(t, err)
 	}
 	for _, bucket := range []string{"one", "two"} {
-		_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: bucket})
+		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: bucket})
 		must(t, err)
 		for n := range 100 {
 			put(bucket, fmt.Sprintf("%s%02d-x/k", bucket, n))

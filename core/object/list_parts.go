@@ -7,7 +7,7 @@ import (
 )
 
 // ListParts returns a page of the parts of an upload, sorted by number.
-func (s *Service) ListParts(ctx context.Context, who iam.Principal, in *ListPartsInput) (*ListPartsPage, error) {
+func (s *UploadService) ListParts(ctx context.Context, who iam.Principal, in *ListPartsInput) (*ListPartsPage, error) {
 	page, err := s.listParts(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.ListParts", in.Key, err)
@@ -15,8 +15,8 @@ func (s *Service) ListParts(ctx context.Context, who iam.Principal, in *ListPart
 	return page, nil
 }
 
-func (s *Service) listParts(ctx context.Context, who *iam.Principal, in *ListPartsInput) (*ListPartsPage, error) {
-	b, err := s.authorizeBucket(ctx, who, actListParts, in.Bucket, in.Key)
+func (s *UploadService) listParts(ctx context.Context, who *iam.Principal, in *ListPartsInput) (*ListPartsPage, error) {
+	b, err := s.access.authorizeBucket(ctx, who, actListParts, in.Bucket, in.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +26,7 @@ func (s *Service) listParts(ctx context.Context, who *iam.Principal, in *ListPar
 	if in.Max < 0 || in.After < 0 {
 		return nil, invalidArgument("Argument max-parts and part-number-marker must be integers between 0 and 2147483647")
 	}
-	u, err := s.uploadFor(ctx, who, actListParts, b, in.Key, in.UploadID)
+	u, err := s.access.uploadFor(ctx, who, actListParts, b, in.Key, in.UploadID)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func (s *Service) listParts(ctx context.Context, who *iam.Principal, in *ListPar
 	if max == 0 || in.After >= MaxParts {
 		return page, nil
 	}
-	parts, _, err := s.uploadParts(ctx, b, in.Key, u.id, in.After+1, max+1)
+	parts, _, err := s.index.uploadParts(ctx, b, in.Key, u.id, in.After+1, max+1)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // ListUploads returns a page of the uploads of a bucket that are not completed, sorted by key and then by time of creation.
-func (s *Service) ListUploads(ctx context.Context, who iam.Principal, in *ListUploadsInput) (*ListUploadsPage, error) {
+func (s *UploadService) ListUploads(ctx context.Context, who iam.Principal, in *ListUploadsInput) (*ListUploadsPage, error) {
 	page, err := s.listUploads(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.ListUploads", in.Bucket, err)
@@ -19,8 +19,8 @@ func (s *Service) ListUploads(ctx context.Context, who iam.Principal, in *ListUp
 	return page, nil
 }
 
-func (s *Service) listUploads(ctx context.Context, who *iam.Principal, in *ListUploadsInput) (*ListUploadsPage, error) {
-	b, err := s.authorizeBucket(ctx, who, actListUploads, in.Bucket, "")
+func (s *UploadService) listUploads(ctx context.Context, who *iam.Principal, in *ListUploadsInput) (*ListUploadsPage, error) {
+	b, err := s.access.authorizeBucket(ctx, who, actListUploads, in.Bucket, "")
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +32,7 @@ func (s *Service) listUploads(ctx context.Context, who *iam.Principal, in *ListU
 		return nil, err
 	}
 	defer view.Close()
-	if err := s.checkInView(view, b); err != nil {
+	if err := s.catalog.checkInView(view, b); err != nil {
 		return nil, err
 	}
 	page := &ListUploadsPage{}
@@ -70,10 +70,10 @@ func uploadsFrom(b rows.BucketID, in *ListUploadsInput) []byte {
 	if id, ok := rows.ParseVersionID(in.UploadIDMarker); ok {
 		return keys.Next(rows.UploadKey(b, in.KeyMarker, id))
 	}
-	return append(rows.KeyPrefix(rows.FamUpload, b, in.KeyMarker, 0), endOfVersions...)
+	return rows.KeyEnd(rows.FamUpload, b, in.KeyMarker)
 }
 
-func (s *Service) scanUploads(ctx context.Context, it kv.Iterator, b *bucket, in *ListUploadsInput, max int, page *ListUploadsPage) error {
+func (s *UploadService) scanUploads(ctx context.Context, it kv.Iterator, b *bucket, in *ListUploadsInput, max int, page *ListUploadsPage) error {
 	prefix, delimiter := []byte(in.Prefix), []byte(in.Delimiter)
 	var skip skipper
 	for ok := it.First(); ok; {

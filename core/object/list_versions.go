@@ -64,18 +64,18 @@ func (s *Service) ListVersions(ctx context.Context, who iam.Principal, in *ListV
 }
 
 func (s *Service) listVersions(ctx context.Context, who *iam.Principal, in *ListVersionsInput) (*ListVersionsPage, error) {
-	b, err := s.bucket(ctx, in.Bucket)
+	b, err := s.catalog.bucket(ctx, in.Bucket)
 	if err != nil {
-		_, denied := s.authorizeBucket(ctx, who, actListVersions, in.Bucket, "")
+		_, denied := s.access.authorizeBucket(ctx, who, actListVersions, in.Bucket, "")
 		return nil, cmp.Or(denied, err)
 	}
-	if err := s.allowList(ctx, who, actListVersions, b, in.Prefix, in.Delimiter, in.MaxKeys); err != nil {
+	if err := s.access.allowList(ctx, who, actListVersions, b, in.Prefix, in.Delimiter, in.MaxKeys); err != nil {
 		return nil, err
 	}
 	l := versionLister{in: in, b: b, max: min(in.MaxKeys, MaxListKeys), page: &ListVersionsPage{},
-		owners: owners{s: s, ctx: ctx, b: b}}
+		owners: owners{access: s.access, ctx: ctx, b: b}}
 	if in.Restores {
-		l.restores = s.now()
+		l.restores = time.Now()
 	}
 	if err := l.readMarker(); err != nil {
 		return nil, err
@@ -85,7 +85,7 @@ func (s *Service) listVersions(ctx context.Context, who *iam.Principal, in *List
 		return nil, err
 	}
 	defer view.Close()
-	if err := s.checkInView(view, b); err != nil {
+	if err := s.catalog.checkInView(view, b); err != nil {
 		return nil, err
 	}
 	if l.max == 0 {

@@ -84,26 +84,26 @@ func (c LockConfig) retention(now time.Time) Retention {
 
 // checkNewLock checks the lock that a request asks for on a new version. It does not check whether the bucket has Object
 // Lock.
-func (s *Service) checkNewLock(ctx context.Context, who *iam.Principal, b *bucket, key string, l ObjectLock) error {
+func (wr *writer) checkNewLock(ctx context.Context, who *iam.Principal, b *bucket, key string, l ObjectLock) error {
 	if r := l.Retention; r != (Retention{}) {
 		if r.Mode == LockNone || r.Until.IsZero() {
 			return invalidArgument("x-amz-object-lock-retain-until-date and x-amz-object-lock-mode must both be supplied")
 		}
-		if err := s.checkRetention(r); err != nil {
+		if err := wr.checkRetention(r); err != nil {
 			return err
 		}
-		if err := s.allow(ctx, who, actPutRetention, b, key); err != nil {
+		if err := wr.access.allow(ctx, who, actPutRetention, b, key); err != nil {
 			return err
 		}
 	}
 	if l.Hold != HoldUnset {
-		if err := s.allow(ctx, who, actPutLegalHold, b, key); err != nil {
+		if err := wr.access.allow(ctx, who, actPutLegalHold, b, key); err != nil {
 			return err
 		}
 	}
 	if l != (ObjectLock{}) && !b.Lock.Enabled {
 		// The cache may not have the latest change of another node yet.
-		if b, err := s.readBucketState(ctx, b.Bucket, b.settings); err != nil {
+		if b, err := wr.catalog.readBucketState(ctx, b.Bucket, b.settings); err != nil {
 			return err
 		} else if !b.Lock.Enabled {
 			return lockMissing()
@@ -113,11 +113,11 @@ func (s *Service) checkNewLock(ctx context.Context, who *iam.Principal, b *bucke
 }
 
 // checkRetention returns an error if the retention ends in the past.
-func (s *Service) checkRetention(r Retention) error {
+func (wr *writer) checkRetention(r Retention) error {
 	switch {
 	case r.Mode != LockGovernance && r.Mode != LockCompliance:
 		return invalidArgument("Unknown wormMode directive.")
-	case !r.active(s.now()):
+	case !r.active(time.Now()):
 		return bucketconfig.Argument("RetainUntilDate", r.Until.UTC().Format("Mon Jan 02 15:04:05 MST 2006"), "The retain until date must be in the future!")
 	}
 	return nil
@@ -163,7 +163,7 @@ func (tx *keyTx) checkBypassRetention(r Retention) error {
 	if r.Mode != LockGovernance || tx.bypass == nil {
 		return protected()
 	}
-	return tx.s.allow(tx.ctx, tx.bypass, actBypassGovernance, tx.b, tx.key)
+	return tx.writer.access.allow(tx.ctx, tx.bypass, actBypassGovernance, tx.b, tx.key)
 }
 
 func protected() error {

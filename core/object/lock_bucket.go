@@ -11,10 +11,10 @@ import (
 )
 
 // LockConfig returns the Object Lock configuration of a bucket.
-func (s *Service) LockConfig(ctx context.Context, who iam.Principal, bucket string) (LockConfig, error) {
-	b, err := s.authorizeBucket(ctx, &who, actGetLockConfig, bucket, "")
+func (s *ConfigService) LockConfig(ctx context.Context, who iam.Principal, bucket string) (LockConfig, error) {
+	b, err := s.access.authorizeBucket(ctx, &who, actGetLockConfig, bucket, "")
 	if err == nil {
-		b, err = s.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
+		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
 	}
 	if err == nil && !b.Lock.Enabled {
 		err = errs.New(errs.NotFound, LockConfigNotFound, "Object Lock configuration does not exist for this bucket")
@@ -27,19 +27,19 @@ func (s *Service) LockConfig(ctx context.Context, who iam.Principal, bucket stri
 
 // PutLockConfig enables Object Lock for a versioned bucket and sets its default retention. Object Lock cannot be disabled
 // again. Existing versions do not change.
-func (s *Service) PutLockConfig(ctx context.Context, who iam.Principal, bucket string, c LockConfig) error {
+func (s *ConfigService) PutLockConfig(ctx context.Context, who iam.Principal, bucket string, c LockConfig) error {
 	return failed("object.PutLockConfig", bucket, s.putLockConfig(ctx, &who, bucket, c))
 }
 
-func (s *Service) putLockConfig(ctx context.Context, who *iam.Principal, name string, c LockConfig) error {
-	b, err := s.authorizeBucket(ctx, who, actPutLockConfig, name, "")
+func (s *ConfigService) putLockConfig(ctx context.Context, who *iam.Principal, name string, c LockConfig) error {
+	b, err := s.access.authorizeBucket(ctx, who, actPutLockConfig, name, "")
 	if err != nil {
 		return err
 	}
-	if err := c.validate(&s.cfg.Dialect); err != nil {
+	if err := c.validate(s.dialect); err != nil {
 		return err
 	}
-	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		if b.Versioning != VersioningEnabled {
 			return errs.New(errs.Conflict, InvalidBucketState,
 				"Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration").On(name)
@@ -49,7 +49,7 @@ func (s *Service) putLockConfig(ctx context.Context, who *iam.Principal, name st
 		batch.Put(b.stateRow, rows.Encode(p))
 		return nil
 	})
-	s.buckets.drop(name)
+	s.catalog.cache.drop(name)
 	return err
 }
 

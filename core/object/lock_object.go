@@ -30,12 +30,12 @@ func (s *Service) putRetention(ctx context.Context, who *iam.Principal, in *Rete
 	}
 	next := in.Retention
 	if next != (Retention{}) {
-		if err := s.checkRetention(next); err != nil {
+		if err := s.writer.checkRetention(next); err != nil {
 			return err
 		}
 		next.Until = next.Until.Truncate(time.Millisecond)
 	}
-	return s.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
+	return s.writer.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
 		if in.BypassGovernance {
 			tx.bypass = who
 		}
@@ -79,7 +79,7 @@ func (s *Service) putLegalHold(ctx context.Context, who *iam.Principal, bucket, 
 	if hold != HoldOn && hold != HoldOff {
 		return invalidArgument("Legal Hold must be either of 'ON' or 'OFF'")
 	}
-	return s.updateMetadata(ctx, who, b, key, version, func(_ *keyTx, f found) error {
+	return s.writer.updateMetadata(ctx, who, b, key, version, func(_ *keyTx, f found) error {
 		f.Detail.Hold = uint8(hold)
 		return nil
 	})
@@ -100,12 +100,12 @@ func noLock() error {
 
 // authorizeLockBucket is authorizeBucketFor for operations that need a bucket with Object Lock. It also checks the key.
 func (s *Service) authorizeLockBucket(ctx context.Context, who *iam.Principal, q accessRequest, name string) (*bucket, error) {
-	b, err := s.authorizeBucketFor(ctx, who, name, q)
+	b, err := s.access.authorizeBucketFor(ctx, who, name, q)
 	if err != nil {
 		return nil, err
 	}
 	if !b.Lock.Enabled { // the cache may not have the latest change of another node yet
-		if b, err = s.readBucketState(ctx, b.Bucket, b.settings); err != nil {
+		if b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings); err != nil {
 			return nil, err
 		}
 		if !b.Lock.Enabled {
@@ -122,7 +122,7 @@ func (s *Service) retentionContext(r Retention) map[string][]string {
 	}
 	c := map[string][]string{
 		"s3:object-lock-retain-until-date":        {r.Until.UTC().Format(time.RFC3339)},
-		"s3:object-lock-remaining-retention-days": {strconv.FormatInt(int64(r.Until.Sub(s.now())/(24*time.Hour)), 10)},
+		"s3:object-lock-remaining-retention-days": {strconv.FormatInt(int64(r.Until.Sub(time.Now())/(24*time.Hour)), 10)},
 	}
 	switch r.Mode {
 	case LockGovernance:
@@ -138,9 +138,9 @@ func (s *Service) lockOf(ctx context.Context, who *iam.Principal, action, bucket
 	if err != nil {
 		return ObjectLock{}, err
 	}
-	f, err := s.findObject(ctx, b, key, version)
+	f, err := s.index.findObject(ctx, b, key, version)
 	if err != nil {
-		return ObjectLock{}, s.hideNotFound(ctx, who, b, key, err)
+		return ObjectLock{}, s.access.hideNotFound(ctx, who, b, key, err)
 	}
 	return lockOf(&f.Detail), nil
 }
@@ -148,10 +148,10 @@ func (s *Service) lockOf(ctx context.Context, who *iam.Principal, action, bucket
 // visibleLock returns the part of a version's lock that the principal may see.
 func (s *Service) visibleLock(ctx context.Context, who *iam.Principal, b *bucket, key string, r *record) ObjectLock {
 	l := lockOf(&r.Detail)
-	if l.Retention.Mode != LockNone && s.allow(ctx, who, actGetRetention, b, key) != nil {
+	if l.Retention.Mode != LockNone && s.access.allow(ctx, who, actGetRetention, b, key) != nil {
 		l.Retention = Retention{}
 	}
-	if l.Hold != HoldUnset && s.allow(ctx, who, actGetLegalHold, b, key) != nil {
+	if l.Hold != HoldUnset && s.access.allow(ctx, who, actGetLegalHold, b, key) != nil {
 		l.Hold = HoldUnset
 	}
 	return l

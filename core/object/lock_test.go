@@ -14,7 +14,7 @@ import (
 // lockWorld returns a store with a bucket "lck" that has object lock enabled.
 func lockWorld(t *testing.T) *world {
 	w := newWorld(t)
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
 	must(t, err)
 	return w
 }
@@ -84,11 +84,11 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 			must(t, err)
 		},
 		"complete an upload onto": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
-			u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "key"})
+			u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "key"})
 			must(t, err)
-			p, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "key", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1})
+			p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "key", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1})
 			must(t, err)
-			_, err = w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "key", UploadID: u.UploadID,
+			_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "key", UploadID: u.UploadID,
 				Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
 			must(t, err)
 		},
@@ -100,13 +100,13 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 			wantErr(t, w.Rename(ctx, alice, &object.RenameInput{Bucket: "lck", Source: "newer", Key: "key"}), errs.NotImplemented, object.NotImplemented)
 		},
 		"suspend versioning": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
-			wantErr(t, w.SetVersioning(ctx, alice, "lck", object.VersioningSuspended), errs.Conflict, object.InvalidBucketState)
+			wantErr(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningSuspended), errs.Conflict, object.InvalidBucketState)
 		},
 		"switch the lock of the bucket off": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
-			wantErr(t, w.PutLockConfig(ctx, alice, "lck", object.LockConfig{}), errs.Invalid, object.InvalidArgument)
+			wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{}), errs.Invalid, object.InvalidArgument)
 		},
 		"delete the bucket": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
-			wantErr(t, w.DeleteBucket(ctx, alice, "lck"), errs.Conflict, object.BucketNotEmpty)
+			wantErr(t, w.Buckets.DeleteBucket(ctx, alice, "lck"), errs.Conflict, object.BucketNotEmpty)
 		},
 		"shorten the retention": func(t *testing.T, w *world, v string, l object.ObjectLock) {
 			if l.Retention.Mode == object.LockNone {
@@ -148,10 +148,10 @@ func TestLockOfNullVersion(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("lck")
 	w.put("lck", "key", []byte("data"))
-	must(t, w.SetVersioning(ctx, alice, "lck", object.VersioningSuspended))
-	wantErr(t, w.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}), errs.Conflict, object.InvalidBucketState)
-	must(t, w.SetVersioning(ctx, alice, "lck", object.VersioningEnabled))
-	must(t, w.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}))
+	must(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningSuspended))
+	wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}), errs.Conflict, object.InvalidBucketState)
+	must(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningEnabled))
+	must(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}))
 	must(t, w.PutLegalHold(ctx, alice, "lck", "key", "null", object.HoldOn))
 	w.put("lck", "key", []byte("newer"))
 	wantErr(t, w.deleteVersion("key", "null", true), errs.Denied, object.AccessDenied)
@@ -186,7 +186,7 @@ func TestRetentionEnds(t *testing.T) {
 
 func TestDefaultRetention(t *testing.T) {
 	w := lockWorld(t)
-	if c, err := w.LockConfig(ctx, alice, "lck"); err != nil || c != (object.LockConfig{Enabled: true}) {
+	if c, err := w.Configs.LockConfig(ctx, alice, "lck"); err != nil || c != (object.LockConfig{Enabled: true}) {
 		t.Errorf("%+v %v", c, err)
 	}
 	for _, c := range []object.LockConfig{
@@ -194,14 +194,14 @@ func TestDefaultRetention(t *testing.T) {
 		{Enabled: true, Mode: object.LockGovernance, Days: object.MaxRetentionDays + 1},
 		{Enabled: true, Mode: object.LockCompliance, Years: object.MaxRetentionYears + 1},
 	} {
-		wantErr(t, w.PutLockConfig(ctx, alice, "lck", c), errs.Invalid, object.InvalidArgument)
+		wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", c), errs.Invalid, object.InvalidArgument)
 	}
 	for _, c := range []object.LockConfig{{Enabled: true, Mode: object.LockGovernance, Days: 1, Years: 1}, {Enabled: true, Mode: 9, Days: 1}, {Enabled: true, Days: 1}} {
-		wantErr(t, w.PutLockConfig(ctx, alice, "lck", c), errs.Invalid, object.InvalidArgument)
+		wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", c), errs.Invalid, object.InvalidArgument)
 	}
 	days := object.LockConfig{Enabled: true, Mode: object.LockCompliance, Days: 2}
-	must(t, w.PutLockConfig(ctx, alice, "lck", days))
-	if c, err := w.LockConfig(ctx, alice, "lck"); err != nil || c != days {
+	must(t, w.Configs.PutLockConfig(ctx, alice, "lck", days))
+	if c, err := w.Configs.LockConfig(ctx, alice, "lck"); err != nil || c != days {
 		t.Errorf("%+v %v", c, err)
 	}
 	near := func(key string, want time.Duration) {
@@ -216,11 +216,11 @@ func TestDefaultRetention(t *testing.T) {
 	_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "lck", SrcKey: "put", Bucket: "lck", Key: "copy"})
 	must(t, err)
 	near("copy", 48*time.Hour)
-	u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "mp"})
+	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "mp"})
 	must(t, err)
-	p, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1})
+	p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1})
 	must(t, err)
-	_, err = w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "mp", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
+	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "mp", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
 	must(t, err)
 	near("mp", 48*time.Hour)
 	w.putLocked("own", lockedBy(object.LockCompliance, 5*time.Hour))
@@ -236,7 +236,7 @@ func TestLockNeedsLockedBucket(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("lck")
 	w.put("lck", "key", []byte("x"))
-	_, err := w.LockConfig(ctx, alice, "lck")
+	_, err := w.Configs.LockConfig(ctx, alice, "lck")
 	wantErr(t, err, errs.NotFound, object.LockConfigNotFound)
 	_, err = w.Retention(ctx, alice, "lck", "key", "")
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
@@ -248,7 +248,7 @@ func TestLockNeedsLockedBucket(t *testing.T) {
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
 	_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "lck", SrcKey: "key", Bucket: "lck", Key: "k", Lock: hold})
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
-	_, err = w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "k", Lock: hold})
+	_, err = w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "k", Lock: hold})
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
 }
 
@@ -257,7 +257,7 @@ func TestLockNeedsLockedBucket(t *testing.T) {
 func TestLockPermissionsAndRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWorld(t, fs)
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
 	must(t, err)
 	l := lockedBy(object.LockCompliance, time.Hour)
 	l.Hold = object.HoldOn
@@ -278,10 +278,10 @@ func TestLockPermissionsAndRestart(t *testing.T) {
 		}},
 		{"s3:GetObjectRetention", func() error { _, err := w.Retention(ctx, alice, "lck", "key", v); return err }},
 		{"s3:GetObjectLegalHold", func() error { _, err := w.LegalHold(ctx, alice, "lck", "key", v); return err }},
-		{"s3:GetBucketObjectLockConfiguration", func() error { _, err := w.LockConfig(ctx, alice, "lck"); return err }},
-		{"s3:PutBucketObjectLockConfiguration", func() error { return w.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}) }},
+		{"s3:GetBucketObjectLockConfiguration", func() error { _, err := w.Configs.LockConfig(ctx, alice, "lck"); return err }},
+		{"s3:PutBucketObjectLockConfiguration", func() error { return w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}) }},
 		{"s3:PutBucketObjectLockConfiguration", func() error {
-			_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck2", ObjectLock: true})
+			_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck2", ObjectLock: true})
 			return err
 		}},
 	} {

@@ -41,8 +41,8 @@ type LogSource struct {
 const loggingService = "logging.s3.amazonaws.com"
 
 // LoggingConfig returns the logging configuration of a bucket; nil if logging is disabled.
-func (s *Service) LoggingConfig(ctx context.Context, who iam.Principal, bucket string) (*Logging, error) {
-	b, err := s.authorizeBucketConfig(ctx, &who, ConfigLogging.rule().get, bucket)
+func (s *ConfigService) LoggingConfig(ctx context.Context, who iam.Principal, bucket string) (*Logging, error) {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, ConfigLogging.rule().get, bucket)
 	if err != nil {
 		return nil, failed("object.LoggingConfig", bucket, err)
 	}
@@ -51,34 +51,34 @@ func (s *Service) LoggingConfig(ctx context.Context, who iam.Principal, bucket s
 
 // PutLoggingConfig sets the logging configuration of a bucket; nil disables logging. As at Amazon, permission to write to
 // the target is checked only when logs are delivered.
-func (s *Service) PutLoggingConfig(ctx context.Context, who iam.Principal, bucket string, l *Logging) error {
+func (s *ConfigService) PutLoggingConfig(ctx context.Context, who iam.Principal, bucket string, l *Logging) error {
 	return failed("object.PutLoggingConfig", bucket, s.putLoggingConfig(ctx, who, bucket, l))
 }
 
-func (s *Service) putLoggingConfig(ctx context.Context, who iam.Principal, bucket string, l *Logging) error {
-	b, err := s.authorizeBucket(ctx, &who, ConfigLogging.rule().put, bucket, "")
+func (s *ConfigService) putLoggingConfig(ctx context.Context, who iam.Principal, bucket string, l *Logging) error {
+	b, err := s.access.authorizeBucket(ctx, &who, ConfigLogging.rule().put, bucket, "")
 	if err != nil {
 		return err
 	}
-	if s.cfg.Dialect.LoggingByOwner && who.AccountID != b.Owner.AccountID {
+	if s.dialect.LoggingByOwner && who.AccountID != b.Owner.AccountID {
 		return errs.New(errs.Denied, AccessDenied, "Access Denied").On(bucket)
 	}
 	if l == nil {
-		return s.writeBucketConfig(ctx, b, ConfigLogging, nil, nil)
+		return s.catalog.writeBucketConfig(ctx, b, ConfigLogging, nil, nil)
 	}
 	if len(l.Prefix) > MaxKeyLen/2 {
 		return bucketconfig.Argument("TargetPrefix", l.Prefix, "The target prefix is too long")
 	}
-	target, err := s.bucket(ctx, l.Target)
+	target, err := s.catalog.bucket(ctx, l.Target)
 	if errs.KindOf(err) == errs.NotFound {
-		if s.cfg.Dialect.LoggingTargetAbsent {
+		if s.dialect.LoggingTargetAbsent {
 			return errs.New(errs.NotFound, NoSuchKey, "The specified key does not exist.").On(l.Target)
 		}
 		return badLogTarget(l.Target, "The target bucket for logging does not exist")
 	} else if err != nil {
 		return err
 	}
-	if s.cfg.Dialect.LoggingByPolicy {
+	if s.dialect.LoggingByPolicy {
 		l.Source = LogSource{Bucket: b.Name, Owner: b.Owner}
 		if !target.policyTakesLogs(l) {
 			return errs.New(errs.Denied, AccessDenied, "Access Denied").On(l.Target)
@@ -86,7 +86,7 @@ func (s *Service) putLoggingConfig(ctx context.Context, who iam.Principal, bucke
 	} else if target.Owner.AccountID != b.Owner.AccountID {
 		return badLogTarget(l.Target, "The owner for the bucket to be logged and the target bucket must be the same.")
 	}
-	if from, to := s.regionOf(b), s.regionOf(target); from != to {
+	if from, to := s.catalog.regionOf(b), s.catalog.regionOf(target); from != to {
 		e := errs.New(errs.Denied, CrossLocationLogging, "Cross S3 location logging not allowed. ")
 		e.Kind = errs.Conflict
 		e.Detail = map[string]string{"TargetBucketLocation": to}
@@ -95,7 +95,7 @@ func (s *Service) putLoggingConfig(ctx context.Context, who iam.Principal, bucke
 		}
 		return e
 	}
-	if s.cfg.Dialect.LoggingTargetPlain && !target.plain(b.Name) {
+	if s.dialect.LoggingTargetPlain && !target.plain(b.Name) {
 		return errs.New(errs.Invalid, InvalidArgument, "The bucket cannot be the target of logging").On(l.Target)
 	}
 	if len(l.Grants) > 0 && !target.settings.ownership.aclsEnabled() {
@@ -110,23 +110,16 @@ func badLogTarget(target, message string) error {
 	return e
 }
 
-func (s *Service) regionOf(b *bucket) string {
-	if b.Region == "" {
-		return s.cfg.Region
-	}
-	return b.Region
-}
-
 // LoggingOf returns the logging configuration of a bucket; nil if logging is disabled. It does not authorize. It reads
 // nothing from the store if the bucket is cached, which it is not right after a request has changed it. The caller must not
 // modify the result.
-func (s *Service) LoggingOf(ctx context.Context, bucket string) *Logging {
-	b, err := s.bucket(ctx, bucket)
+func (s *ConfigService) LoggingOf(ctx context.Context, bucket string) *Logging {
+	b, err := s.catalog.bucket(ctx, bucket)
 	if err != nil || b.settings.logging == nil {
 		return nil
 	}
 	l := *b.settings.logging
-	l.Source = LogSource{Bucket: b.Name, Owner: b.Owner, Region: s.regionOf(b)}
+	l.Source = LogSource{Bucket: b.Name, Owner: b.Owner, Region: s.catalog.regionOf(b)}
 	return &l
 }
 
@@ -137,12 +130,12 @@ func (s *Service) DeliverLog(ctx context.Context, l *Logging, key string, record
 }
 
 func (s *Service) deliverLog(ctx context.Context, l *Logging, key string, records []byte) error {
-	b, err := s.bucket(ctx, l.Target)
+	b, err := s.catalog.bucket(ctx, l.Target)
 	if err != nil {
 		return err
 	}
 	takes := b.Owner.AccountID == l.Source.Owner.AccountID && b.takesLogs(&l.Source, key)
-	if s.cfg.Dialect.LoggingByPolicy {
+	if s.dialect.LoggingByPolicy {
 		takes = b.policyTakesLogs(l)
 	}
 	if !takes {

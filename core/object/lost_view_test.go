@@ -12,7 +12,7 @@ import (
 func TestListingsThatLoseTheirView(t *testing.T) {
 	store := new(kvtest.Lossy)
 	w := newWorld(t, func(c *object.Config) { store.Store, c.Store = c.Store, store })
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
 	must(t, err)
 	for name, list := range map[string]func() error{
 		"objects": func() error { _, err := w.List(ctx, alice, &object.ListInput{Bucket: "bkt", MaxKeys: 9}); return err },
@@ -21,7 +21,7 @@ func TestListingsThatLoseTheirView(t *testing.T) {
 			return err
 		},
 		"uploads": func() error {
-			_, err := w.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 9})
+			_, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 9})
 			return err
 		},
 	} {

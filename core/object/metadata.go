@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strconv"
 
+	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
@@ -25,10 +26,10 @@ func checkMetadata(meta []Meta) error {
 }
 
 // checkTags calls tagging.Check and returns the error in the form of the dialect.
-func (s *Service) checkTags(tags []tagging.Tag, limit int) error {
+func checkTags(d *compat.Dialect, tags []tagging.Tag, limit int) error {
 	err := tagging.Check(tags, limit)
 	var e *errs.E
-	if s.cfg.Dialect.ExcessTagsInvalid && errors.As(err, &e) && e.Reason == tagging.TooMany {
+	if d.ExcessTagsInvalid && errors.As(err, &e) && e.Reason == tagging.TooMany {
 		e.Reason = tagging.InvalidTag
 	}
 	return err

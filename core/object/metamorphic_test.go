@@ -41,7 +41,7 @@ func TestMetamorphic(t *testing.T) {
 			p.open()
 			defer func() { p.w.close() }()
 			p.m.locked = i%4 == 3
-			_, err := p.w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: p.m.locked})
+			_, err := p.w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: p.m.locked})
 			must(t, err)
 			if p.m.locked {
 				p.m.versioning = object.VersioningEnabled
@@ -514,10 +514,10 @@ func (p *program) versioning() {
 	}
 	p.say("versioning %d", v)
 	if p.m.locked {
-		wantErr(p.t, p.w.SetVersioning(ctx, alice, "bkt", v), errs.Conflict, object.InvalidBucketState)
+		wantErr(p.t, p.w.Configs.SetVersioning(ctx, alice, "bkt", v), errs.Conflict, object.InvalidBucketState)
 		return
 	}
-	if p.agree(p.w.SetVersioning(ctx, alice, "bkt", v), 0, "") {
+	if p.agree(p.w.Configs.SetVersioning(ctx, alice, "bkt", v), 0, "") {
 		p.m.versioning = v
 	}
 }
@@ -530,7 +530,7 @@ func (p *program) multipart() {
 		if p.m.locked && p.r.IntN(3) == 0 {
 			hold = object.HoldOn
 		}
-		u, err := p.w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key, Metadata: []object.Meta{{Name: "m", Value: fmt.Sprint(p.step)}},
+		u, err := p.w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key, Metadata: []object.Meta{{Name: "m", Value: fmt.Sprint(p.step)}},
 			Lock: object.ObjectLock{Hold: hold}})
 		if p.agree(err, 0, "") {
 			p.m.uploads[u.UploadID] = &mupload{key: key, held: hold == object.HoldOn, began: p.m.writes, over: p.m.object(key) != nil, parts: map[int]*mversion{}, meta: fmt.Sprint(p.step)}
@@ -543,7 +543,7 @@ func (p *program) multipart() {
 	switch p.r.IntN(8) {
 	case 0:
 		p.say("abort %s", id)
-		if p.agree(p.w.AbortUpload(ctx, alice, "bkt", u.key, id), 0, "") {
+		if p.agree(p.w.Uploads.AbortUpload(ctx, alice, "bkt", u.key, id), 0, "") {
 			delete(p.m.uploads, id)
 		}
 	case 1, 2:
@@ -553,7 +553,7 @@ func (p *program) multipart() {
 	default:
 		n, data := 1+p.r.IntN(5), p.data()
 		p.say("part %d of %s: %d bytes", n, id, len(data))
-		res, err := p.w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: u.key, UploadID: id, PartNumber: n,
+		res, err := p.w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: u.key, UploadID: id, PartNumber: n,
 			Body: bytes.NewReader(data), Size: int64(len(data))})
 		if p.agree(err, 0, "") {
 			p.setPart(u, n, data, res)
@@ -584,7 +584,7 @@ func (p *program) partCopy(id string, u *mupload) {
 		}
 	}
 	p.say("part %d of %s from %q %+v", n, id, src, in.SrcRange)
-	res, err := p.w.UploadPartCopy(ctx, alice, in)
+	res, err := p.w.Uploads.UploadPartCopy(ctx, alice, in)
 	if v == nil {
 		reason := object.NoSuchKey
 		if p.m.find(src, "") != nil {
@@ -621,7 +621,7 @@ func (p *program) complete(id string, u *mupload) {
 		in.Conditions.IfNoneMatch != "" && p.m.goneSince(u)):
 		k, r = errs.Conflict, object.ConditionalConflict
 	}
-	res, err := p.w.CompleteUpload(ctx, alice, in)
+	res, err := p.w.Uploads.CompleteUpload(ctx, alice, in)
 	if !p.agree(err, k, r) {
 		return
 	}
@@ -630,7 +630,7 @@ func (p *program) complete(id string, u *mupload) {
 	p.m.write(u.key, v)
 	delete(p.m.uploads, id)
 	p.checkResult(res, v)
-	again, err := p.w.CompleteUpload(ctx, alice, in)
+	again, err := p.w.Uploads.CompleteUpload(ctx, alice, in)
 	if p.agree(err, 0, "") {
 		p.checkResult(again, v)
 	}
@@ -656,19 +656,19 @@ func (p *program) verify() {
 	if len(page.Entries) != len(want.keys) {
 		p.t.Errorf("verify: %d keys listed, want %d", len(page.Entries), len(want.keys))
 	}
-	ups, err := p.w.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 1000})
+	ups, err := p.w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 1000})
 	must(p.t, err)
 	if len(ups.Uploads) != len(p.m.uploads) || !sort.SliceIsSorted(ups.Uploads, func(i, j int) bool { return ups.Uploads[i].Key < ups.Uploads[j].Key }) {
 		p.t.Errorf("verify: uploads %+v, want %d", ups.Uploads, len(p.m.uploads))
 	}
 	for _, u := range ups.Uploads {
-		parts, err := p.w.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
+		parts, err := p.w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
 		must(p.t, err)
 		if len(parts.Parts) != len(p.m.uploads[u.UploadID].parts) {
 			p.t.Errorf("verify: parts %+v", parts.Parts)
 		}
 	}
-	if u, err := p.w.UsageOf(ctx, alice, "bkt"); err != nil || u != p.m.usage() {
+	if u, err := p.w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != p.m.usage() {
 		p.t.Errorf("verify: usage %+v %v, want %+v", u, err, p.m.usage())
 	}
 	time.Sleep(2 * time.Millisecond)

@@ -18,13 +18,13 @@ func (w *world) begin(key string, change func(*object.CreateUploadInput)) string
 	if change != nil {
 		change(in)
 	}
-	u, err := w.CreateUpload(ctx, alice, in)
+	u, err := w.Uploads.CreateUpload(ctx, alice, in)
 	must(w.t, err)
 	return u.UploadID
 }
 
 func (w *world) part(key, id string, n int, data []byte, sums ...object.ChecksumSpec) (*object.PutResult, error) {
-	return w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: id, PartNumber: n,
+	return w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: id, PartNumber: n,
 		Body: bytes.NewReader(data), Size: int64(len(data)), Checksums: sums})
 }
 
@@ -60,7 +60,7 @@ func TestMultipartAsAtAmazon(t *testing.T) {
 	complete := func(change func(*object.CompleteInput)) (*object.PutResult, error) {
 		in := &object.CompleteInput{Bucket: "bkt", Key: "key", UploadID: id, Parts: slices.Clone(list)}
 		change(in)
-		return w.CompleteUpload(ctx, alice, in)
+		return w.Uploads.CompleteUpload(ctx, alice, in)
 	}
 	size, other := int64(len(whole)), int64(5)
 	for name, c := range map[string]struct {
@@ -167,7 +167,7 @@ func TestUploadChecksums(t *testing.T) {
 	for _, a := range checksum.Algorithms() {
 		for _, typ := range []checksum.Type{checksum.NoType, checksum.Composite, checksum.FullObject} {
 			in := &object.CreateUploadInput{Bucket: "bkt", Key: "k", ChecksumAlgorithm: a, ChecksumType: typ}
-			u, err := w.CreateUpload(ctx, alice, in)
+			u, err := w.Uploads.CreateUpload(ctx, alice, in)
 			if typ != checksum.NoType && !a.Allows(typ) {
 				wantErr(t, err, errs.Invalid, object.InvalidRequest)
 				continue
@@ -197,11 +197,11 @@ func TestUploadChecksums(t *testing.T) {
 			}
 			_, err = w.part("k", u.UploadID, 3, one, object.ChecksumSpec{Algorithm: other})
 			wantErr(t, err, errs.Invalid, object.InvalidRequest)
-			page, err := w.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: "k", UploadID: u.UploadID, Max: 10})
+			page, err := w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: "k", UploadID: u.UploadID, Max: 10})
 			if err != nil || len(page.Parts) != 2 || len(page.Parts[0].Checksums) != 1 || page.ChecksumAlgorithm != a {
 				t.Errorf("%+v %v", page, err)
 			}
-			res, err := w.CompleteUpload(ctx, alice, complete)
+			res, err := w.Uploads.CompleteUpload(ctx, alice, complete)
 			must(t, err)
 			v, err := checksum.OfParts(a, want, parts)
 			must(t, err)
@@ -216,7 +216,7 @@ func TestUploadChecksums(t *testing.T) {
 			}
 		}
 	}
-	_, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "k", ChecksumType: checksum.FullObject})
+	_, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "k", ChecksumType: checksum.FullObject})
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
 }
 
@@ -231,7 +231,7 @@ func TestUploadParts(t *testing.T) {
 	for _, bad := range []string{"", "x", "00112233445566778899aabbccddeeff"} {
 		_, err := w.part("key", bad, 1, nil)
 		wantErr(t, err, errs.NotFound, object.NoSuchUpload)
-		wantErr(t, w.AbortUpload(ctx, alice, "bkt", "key", bad), errs.NotFound, object.NoSuchUpload)
+		wantErr(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", bad), errs.NotFound, object.NoSuchUpload)
 	}
 	for _, n := range []int{1, 3, 5, 7} {
 		_, err := w.part("key", id, n, body(n, 3000))
@@ -240,12 +240,12 @@ func TestUploadParts(t *testing.T) {
 	_, err := w.part("key", id, 3, body(33, 10)) // replaces the first one
 	must(t, err)
 	in := &object.ListPartsInput{Bucket: "bkt", Key: "key", UploadID: id, Max: 3}
-	page, err := w.ListParts(ctx, alice, in)
+	page, err := w.Uploads.ListParts(ctx, alice, in)
 	if err != nil || len(page.Parts) != 3 || !page.Truncated || page.Next != 5 || page.Parts[1].Size != 10 || page.Parts[0].Checksums != nil {
 		t.Errorf("%+v %v", page, err)
 	}
 	in.After = page.Next
-	page, err = w.ListParts(ctx, alice, in)
+	page, err = w.Uploads.ListParts(ctx, alice, in)
 	if err != nil || len(page.Parts) != 1 || page.Truncated || page.Parts[0].Number != 7 {
 		t.Errorf("%+v %v", page, err)
 	}
@@ -253,15 +253,15 @@ func TestUploadParts(t *testing.T) {
 		t.Errorf("%+v", page.Upload)
 	}
 	in.After, in.Max = 0, 0
-	if page, err = w.ListParts(ctx, alice, in); err != nil || len(page.Parts) != 0 || page.Truncated {
+	if page, err = w.Uploads.ListParts(ctx, alice, in); err != nil || len(page.Parts) != 0 || page.Truncated {
 		t.Errorf("%+v %v", page, err)
 	}
-	must(t, w.AbortUpload(ctx, alice, "bkt", "key", id))
-	wantErr(t, w.AbortUpload(ctx, alice, "bkt", "key", id), errs.NotFound, object.NoSuchUpload)
+	must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id))
+	wantErr(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id), errs.NotFound, object.NoSuchUpload)
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left", left)
 	}
-	if u, _ := w.UsageOf(ctx, alice, "bkt"); u != (object.Usage{}) {
+	if u, _ := w.Quotas.UsageOf(ctx, alice, "bkt"); u != (object.Usage{}) {
 		t.Errorf("%+v", u)
 	}
 }
@@ -295,18 +295,18 @@ func TestUploadPartCopy(t *testing.T) {
 	} {
 		ci := in()
 		c.change(ci)
-		if _, err := w.UploadPartCopy(ctx, alice, ci); errs.ReasonOf(err) != c.reason {
+		if _, err := w.Uploads.UploadPartCopy(ctx, alice, ci); errs.ReasonOf(err) != c.reason {
 			t.Errorf("%s: %v, want %s", name, err, c.reason)
 		}
 	}
 	ci := in()
 	ci.SrcRange = object.Range{Kind: object.RangeFromTo, First: 1000, Last: 4999}
-	res, err := w.UploadPartCopy(ctx, alice, ci)
+	res, err := w.Uploads.UploadPartCopy(ctx, alice, ci)
 	must(t, err)
 	if res.ETag != etagOf(src[1000:]) || res.Size != 4000 {
 		t.Errorf("%+v", res)
 	}
-	_, err = w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "key", UploadID: id,
+	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "key", UploadID: id,
 		Parts: []object.CompletePart{{Number: 1, ETag: res.ETag}}})
 	must(t, err)
 	w.wantBody("bkt", "key", "", src[1000:])
@@ -350,7 +350,7 @@ func TestListUploads(t *testing.T) {
 		{object.ListUploadsInput{Max: 5, Prefix: "a/", KeyMarker: "b"}, nil, false},
 	} {
 		c.in.Bucket = "bkt"
-		page, err := w.ListUploads(ctx, alice, &c.in)
+		page, err := w.Uploads.ListUploads(ctx, alice, &c.in)
 		must(t, err)
 		if !slices.Equal(names(page), c.want) || page.Truncated != c.truncated {
 			t.Errorf("%+v: %q %v, want %q %v", c.in, names(page), page.Truncated, c.want, c.truncated)
@@ -359,7 +359,7 @@ func TestListUploads(t *testing.T) {
 	in := object.ListUploadsInput{Bucket: "bkt", Max: 1, Delimiter: "/"}
 	var got []string
 	for range 10 {
-		page, err := w.ListUploads(ctx, alice, &in)
+		page, err := w.Uploads.ListUploads(ctx, alice, &in)
 		must(t, err)
 		got = append(got, names(page)...)
 		if !page.Truncated {

@@ -110,13 +110,13 @@ func target(id string, events ...string) bucketconfig.NotificationTarget {
 
 func TestNotifications(t *testing.T) {
 	w, p := notifyWorld(t)
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
 	must(t, err)
 	all := target("all", "s3:ObjectCreated:*", "s3:ObjectRemoved:*", "s3:ObjectTagging:*", "s3:ObjectRestore:*", "s3:ObjectRetention:Put")
 	all.Suffix = ptr("k")
 	logs := target("logs", "s3:ObjectCreated:Put")
 	logs.ARN, logs.Prefix, logs.Suffix = hookARN+"2", ptr("logs/"), ptr(".txt")
-	must(t, w.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{all, logs}}, false))
+	must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{all, logs}}, false))
 	wantList(t, p.wait(t, 2), "s3:TestEvent", "2s3:TestEvent")
 
 	w.put("bkt", "a b&k", []byte("12345"))
@@ -129,11 +129,11 @@ func TestNotifications(t *testing.T) {
 	must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "bkt", Key: "a b&k", Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}}))
 	_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "a b&k", Bucket: "bkt", Key: "copy.k"})
 	must(t, err)
-	u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp.k"})
+	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp.k"})
 	must(t, err)
-	part, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("123")), Size: 3})
+	part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("123")), Size: 3})
 	must(t, err)
-	_, err = w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
 	must(t, err)
 	del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k"})
 	must(t, err)
@@ -176,7 +176,7 @@ func TestNotifications(t *testing.T) {
 	}
 
 	// Without a target, no messages are sent.
-	must(t, w.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{}, false))
+	must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{}, false))
 	w.put("bkt", "silent.k", nil)
 	time.Sleep(50 * time.Millisecond)
 	if got := p.wait(t, 14); len(got) != 14 {
@@ -189,7 +189,7 @@ func TestNotifications(t *testing.T) {
 func TestNotificationsSurvive(t *testing.T) {
 	w, p := notifyWorld(t)
 	w.bucket("bkt")
-	must(t, w.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("q", "s3:ObjectCreated:*", "s3:LifecycleExpiration:*")}}, true))
+	must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("q", "s3:ObjectCreated:*", "s3:LifecycleExpiration:*")}}, true))
 	p.setDown(true)
 	for i := range 100 {
 		w.put("bkt", fmt.Sprintf("k%03d", i), nil)
@@ -208,7 +208,7 @@ func TestNotificationsSurvive(t *testing.T) {
 	// Lifecycle rules also cause notifications.
 	past := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
 	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Date: &past}})
-	_, err = w.LifecycleOnce(ctx)
+	_, err = w.Lifecycle.RunOnce(ctx)
 	must(t, err)
 	got = p.wait(t, 200)
 	if got[100] != "q LifecycleExpiration:Delete k000" {
@@ -219,7 +219,7 @@ func TestNotificationsSurvive(t *testing.T) {
 	w.put("bkt", "last", nil)
 	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "last"})
 	must(t, err)
-	must(t, w.DeleteBucket(ctx, alice, "bkt"))
+	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 	time.Sleep(time.Second) // an attempt that is already running may still succeed, which is correct
 	p.setDown(false)
 	time.Sleep(1500 * time.Millisecond)
@@ -232,17 +232,17 @@ func TestNotificationRefusals(t *testing.T) {
 	w, p := notifyWorld(t)
 	w.bucket("bkt")
 	put := func(ts ...bucketconfig.NotificationTarget) error {
-		return w.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: ts}, false)
+		return w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: ts}, false)
 	}
 	a, none := target("a", "s3:ObjectCreated:*"), target("a", "s3:ObjectCreated:*")
 	none.ARN = "arn:aws:sqs:us-east-1:1:none"
 	wantErr(t, put(none), errs.Invalid, object.InvalidArgument)
 	wantErr(t, put(target("a")), errs.Invalid, bucketconfig.MalformedDocument)
-	wantErr(t, w.PutNotifications(ctx, bob, "bkt", &bucketconfig.Notifications{}, false), errs.Denied, "AccessDenied")
+	wantErr(t, w.Configs.PutNotifications(ctx, bob, "bkt", &bucketconfig.Notifications{}, false), errs.Denied, "AccessDenied")
 	p.setDown(true)
 	wantErr(t, put(a), errs.Invalid, object.InvalidArgument)
-	must(t, w.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{a}}, true))
-	n, err := w.Notifications(ctx, alice, "bkt")
+	must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{a}}, true))
+	n, err := w.Configs.Notifications(ctx, alice, "bkt")
 	if err != nil || len(n.Targets) != 1 || n.Targets[0].ID != "a" {
 		t.Errorf("%+v %v", n, err)
 	}

@@ -44,8 +44,8 @@ func ParseOwnership(s string) (Ownership, bool) {
 func (o Ownership) aclsEnabled() bool { return o != OwnerEnforced }
 
 // Ownership returns the Object Ownership setting of a bucket.
-func (s *Service) Ownership(ctx context.Context, who iam.Principal, bucket string) (Ownership, error) {
-	b, err := s.authorizeBucketConfig(ctx, &who, actGetOwnership, bucket)
+func (s *ConfigService) Ownership(ctx context.Context, who iam.Principal, bucket string) (Ownership, error) {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, actGetOwnership, bucket)
 	if err == nil && b.settings.ownership == OwnershipUnset {
 		r := ConfigOwnership.rule()
 		err = errs.New(errs.NotFound, r.absent, "%s", r.message).On(bucket)
@@ -59,10 +59,10 @@ func (s *Service) Ownership(ctx context.Context, who iam.Principal, bucket strin
 // PutOwnership changes the Object Ownership setting of a bucket. OwnershipUnset deletes it. Access control lists can be
 // disabled only if that of the bucket grants nothing to anyone but the owner. Those of objects are kept, and apply again
 // when they are enabled.
-func (s *Service) PutOwnership(ctx context.Context, who iam.Principal, bucket string, o Ownership) error {
-	b, err := s.authorizeBucket(ctx, &who, actPutOwnership, bucket, "")
+func (s *ConfigService) PutOwnership(ctx context.Context, who iam.Principal, bucket string, o Ownership) error {
+	b, err := s.access.authorizeBucket(ctx, &who, actPutOwnership, bucket, "")
 	if err == nil {
-		err = s.writeBucketConfig(ctx, b, ConfigOwnership, encodeOwnership(o), func(st *bucketConfigs) error {
+		err = s.catalog.writeBucketConfig(ctx, b, ConfigOwnership, encodeOwnership(o), func(st *bucketConfigs) error {
 			if !o.aclsEnabled() && !st.acl.onlyOwner(b.Owner) {
 				return aclWithOwnership()
 			}
@@ -102,14 +102,14 @@ func accountOf(who *iam.Principal) string {
 }
 
 // ownerOf returns the owner of an object by its account; "" is the owner of the bucket.
-func (s *Service) ownerOf(ctx context.Context, b *bucket, account string) Owner {
+func (az *authorizer) ownerOf(ctx context.Context, b *bucket, account string) Owner {
 	switch {
 	case account == "" || account == b.Owner.AccountID || !b.settings.ownership.aclsEnabled():
 		return b.Owner
 	case account == anonymousAccount:
 		return Owner{AccountID: anonymousAccount, CanonicalID: iam.AnonymousCanonicalID}
 	}
-	a, err := s.cfg.IAM.Account(ctx, account)
+	a, err := az.iam.Account(ctx, account)
 	if err != nil {
 		return Owner{AccountID: account}
 	}
@@ -118,7 +118,7 @@ func (s *Service) ownerOf(ctx context.Context, b *bucket, account string) Owner 
 
 // owners caches results of ownerOf for listings, whose entries mostly have the same few owners.
 type owners struct {
-	s       *Service
+	access  *authorizer
 	ctx     context.Context
 	b       *bucket
 	account string
@@ -134,7 +134,7 @@ func (o *owners) of(account string) *Owner {
 
 func (o *owners) other(account string) *Owner {
 	if account != o.account {
-		owner := o.s.ownerOf(o.ctx, o.b, account)
+		owner := o.access.ownerOf(o.ctx, o.b, account)
 		o.account, o.owner = account, &owner
 	}
 	return o.owner
@@ -147,9 +147,9 @@ type newObject struct {
 }
 
 // resolveOwnerAndACL returns the owner and the access control list of an object that a principal writes.
-func (s *Service) resolveOwnerAndACL(ctx context.Context, who *iam.Principal, b *bucket, key string, in *ACLInput) (newObject, error) {
+func (az *authorizer) resolveOwnerAndACL(ctx context.Context, who *iam.Principal, b *bucket, key string, in *ACLInput) (newObject, error) {
 	if !b.settings.ownership.aclsEnabled() {
-		return newObject{}, s.checkACLsDisabled(ctx, b, in)
+		return newObject{}, az.checkACLsDisabled(ctx, b, in)
 	}
 	account := accountOf(who)
 	if account == b.Owner.AccountID || b.settings.ownership == OwnerPreferred && in.Canned == cannedBucketOwnerFull {
@@ -158,14 +158,14 @@ func (s *Service) resolveOwnerAndACL(ctx context.Context, who *iam.Principal, b 
 	if in.IsZero() {
 		return newObject{owner: account}, nil
 	}
-	owner := s.ownerOf(ctx, b, account)
+	owner := az.ownerOf(ctx, b, account)
 	if in.Canned != cannedBucketOwnerFull {
 		q := accessRequest{action: actPutObjectACL, key: key, owner: owner.AccountID}
-		if err := s.allowed(ctx, who, b, q); err != nil {
+		if err := az.allowed(ctx, who, b, q); err != nil {
 			return newObject{}, err
 		}
 	}
-	l, err := s.grants(ctx, in, owner, b.Owner)
+	l, err := az.grants(ctx, in, owner, b.Owner)
 	if err != nil {
 		return newObject{}, err
 	}
@@ -176,8 +176,8 @@ func (s *Service) resolveOwnerAndACL(ctx context.Context, who *iam.Principal, b 
 }
 
 // checkACLsDisabled returns an error if a request sets an access control list in a bucket where they are disabled.
-func (s *Service) checkACLsDisabled(ctx context.Context, b *bucket, in *ACLInput) error {
-	if err := s.checkGrants(ctx, in); err != nil {
+func (az *authorizer) checkACLsDisabled(ctx context.Context, b *bucket, in *ACLInput) error {
+	if err := az.checkGrants(ctx, in); err != nil {
 		return err
 	}
 	if !b.isNoopACL(in) {

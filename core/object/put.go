@@ -8,9 +8,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
-	"github.com/aureole-cloud/aureole/core/object/storageclass"
-	"github.com/aureole-cloud/aureole/core/object/tagging"
-	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
 // piecesInRecord is the maximum number of blob references in a record. A body with more blobs has a manifest.
@@ -37,40 +34,40 @@ func (s *Service) Put(ctx context.Context, who iam.Principal, in *PutInput) (*Pu
 // MayPut returns the error that Put would return for a principal without permission. Front ends call it before they have a
 // body.
 func (s *Service) MayPut(ctx context.Context, who iam.Principal, bucket, key string) error {
-	_, err := s.authorizeBucket(ctx, &who, actPutObject, bucket, key)
+	_, err := s.access.authorizeBucket(ctx, &who, actPutObject, bucket, key)
 	return failed("object.Put", key, err)
 }
 
 func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*PutResult, error) {
-	b, err := s.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
 	if err != nil {
 		return nil, err
 	}
 	if len(in.Tags) > 0 {
-		if err := s.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
+		if err := s.access.allowNew(ctx, who, actPutObjectTagging, b, in.Key); err != nil {
 			return nil, err
 		}
 	}
-	class, err := s.checkNewObject(in.Key, in.Metadata, in.Tags, in.StorageClass)
+	class, err := s.writer.checkNewObject(in.Key, in.Metadata, in.Tags, in.StorageClass)
 	if err != nil {
 		return nil, err
 	}
 	if in.Size > MaxPutSize {
 		return nil, tooLarge(MaxPutSize)
 	}
-	if err := s.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
+	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
 		return nil, err
 	}
-	made, err := s.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
+	made, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
 	if err != nil {
 		return nil, err
 	}
 	// Refuse early what can be refused before the body is read. The commit checks it again.
-	if err := s.checkEarly(ctx, b, in.Key, in.Conditions); err != nil {
+	if err := s.writer.checkEarly(ctx, b, in.Key, in.Conditions); err != nil {
 		return nil, err
 	}
 
-	env, err := s.newEnvelope(ctx, who, b, in.Key, &in.Encryption)
+	env, err := s.keyring.newEnvelope(ctx, who, b, in.Key, &in.Encryption)
 	if err != nil {
 		return nil, err
 	}
@@ -80,64 +77,14 @@ func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*P
 	}
 	setMetadata(&rec.Detail, in.Headers, in.Metadata, in.Tags)
 	rec.Detail.ACL = made.acl
-	src := bodySource{body: in.Body, size: in.Size, maxSize: in.MaxSize, md5: in.ContentMD5, sums: in.Checksums, inline: s.cfg.InlineLimit}
+	src := bodySource{body: in.Body, size: in.Size, maxSize: in.MaxSize, md5: in.ContentMD5, sums: in.Checksums, inline: s.bodies.inlineLimit}
 	if len(in.Checksums) == 0 {
 		src.compute = defaultChecksums
 	}
-	return s.store(ctx, b, in.Key, rec, &src, env, in.Conditions)
+	return s.writer.store(ctx, b, in.Key, rec, &src, env, in.Conditions)
 }
 
 var defaultChecksums = []checksum.Algorithm{defaultChecksum}
-
-// store stores a body, encrypted as env says, and makes rec the current version of key. It sets the fields of rec that
-// depend on the body.
-func (s *Service) store(ctx context.Context, b *bucket, key string, rec *record, src *bodySource, env *envelope, cond WriteConditions) (*PutResult, error) {
-	if src.cipher = env.newCipher(rows.VersionID{}); src.cipher != nil {
-		rec.Flags |= rows.FlagEncrypted
-		env.keep(&rec.Detail)
-		src.inline = min(src.inline, src.cipher.payload())
-	}
-	id := rows.NewVersionID(s.now(), rows.VersionID{})
-	pl := blobPlacer{bucket: b.ID, key: key, id: id}
-	if src.size < 0 || src.size > int64(src.inline) {
-		pl.owner = (&rows.BackRef{Bucket: b.ID, Key: key, WriteID: id}).Encode()
-		s.leases.acquire(writeLease(id))
-		defer s.leases.release(writeLease(id))
-	}
-	in, err := s.ingest(ctx, src, &pl)
-	if err != nil {
-		return nil, err
-	}
-	maskETag(env.method, &env.key, &in.md5)
-	rec.Size, rec.MD5, rec.Sums = in.size, in.md5, in.sums
-	chunks := rec.keepBody(in)
-
-	var state Versioning
-	err = s.change(ctx, b, key, func(tx *keyTx) error {
-		if err := env.checkUnchanged(b.Encryption, tx.b.Encryption); err != nil {
-			return err
-		}
-		if err := cond.checkWrite(key, tx.cur); err != nil {
-			return err
-		}
-		if rec.replicaOf != nil {
-			tx.assignVersionID(rec, rec.replicaOf.ID)
-		} else {
-			tx.assignVersionID(rec, id)
-		}
-		tx.putBody(rec, in.inline, chunks)
-		state = tx.b.Versioning
-		return tx.write(rec)
-	})
-	if err != nil {
-		s.dropUnlessCommitted(ctx, err, in.pieces)
-		return nil, err
-	}
-	res := rec.result(state)
-	res.Expires = b.settings.lifecycle.Expiry(rec.toVersion(key))
-	res.Encryption = env.info()
-	return res, nil
-}
 
 // keepBody stores in the record where its body is. It returns the chunks of the manifest if the body needs one.
 func (r *record) keepBody(in *storedBody) (chunks [][]byte) {
@@ -168,13 +115,6 @@ func (tx *keyTx) putBody(r *record, inline []byte, chunks [][]byte) {
 	}
 }
 
-// dropUnlessCommitted deletes blobs after a failed commit, unless the commit may have succeeded.
-func (s *Service) dropUnlessCommitted(ctx context.Context, err error, refs []blobref.Ref) {
-	if outcomeKnown(err) {
-		s.dropBlobs(ctx, refs)
-	}
-}
-
 // result returns the result of a write.
 func (r *record) result(state Versioning) *PutResult {
 	res := &PutResult{ETag: r.ETag(), Size: r.Size, LastModified: r.ModifiedTime(), Checksums: toChecksums(r.Sums, r.Parts),
@@ -183,20 +123,6 @@ func (r *record) result(state Versioning) *PutResult {
 		res.VersionID = r.versionID(state)
 	}
 	return res
-}
-
-// checkNewObject checks the key, metadata, tags and storage class of a new object. It returns the number of the class.
-func (s *Service) checkNewObject(key string, meta []Meta, tags []tagging.Tag, class string) (uint8, error) {
-	if err := checkKey(key); err != nil {
-		return 0, err
-	}
-	if err := checkMetadata(meta); err != nil {
-		return 0, err
-	}
-	if err := s.checkTags(tags, tagging.MaxOfObject); err != nil {
-		return 0, err
-	}
-	return storageclass.Parse(class)
 }
 
 // validate returns an error if the conditions are not valid for a write.
@@ -210,25 +136,4 @@ func (c WriteConditions) validate() error {
 		return invalidRequest("A condition of a write names one ETag.")
 	}
 	return nil
-}
-
-// checkEarly checks the conditions against the current version before the body is read. The commit checks them again.
-func (s *Service) checkEarly(ctx context.Context, b *bucket, key string, cond WriteConditions) error {
-	if !cond.any() {
-		return nil
-	}
-	if err := cond.validate(); err != nil {
-		return err
-	}
-	tx := keyTx{s: s, ctx: ctx, b: b, key: key, row: rows.ObjectKey(b.ID, key)}
-	if err := tx.readCurrent(); err != nil {
-		return err
-	}
-	err := cond.checkWrite(key, tx.cur)
-	if err != nil {
-		if gone := s.checkBucketExists(ctx, b); gone != nil {
-			return gone
-		}
-	}
-	return err
 }

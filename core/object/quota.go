@@ -5,9 +5,18 @@ import (
 	"errors"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
+
+// QuotaService reports what buckets and accounts hold, and sets and enforces their quotas.
+type QuotaService struct {
+	kv       kv.Store
+	catalog  *catalog
+	access   *authorizer
+	accounts accountQuotas
+}
 
 // Quota limits what a bucket, or all buckets of an account, may hold. A field that is zero sets no limit. Objects counts all
 // versions, and Bytes includes all versions and the parts of uploads that are not completed. A new quota deletes nothing,
@@ -37,7 +46,7 @@ func (g growth) grows() bool { return g.objects > 0 || g.bytes+g.parts > 0 }
 // within returns an error if the growth exceeds the quota of the bucket or of its account. It adds the quota of the bucket
 // to the conditions of the batch, so that concurrent writers cannot exceed it together. The buckets of an account are in
 // several shards; see accountQuotas. The caller must call done with the outcome of the commit.
-func (s *Service) within(ctx context.Context, b *bucket, batch *kv.Batch, g growth) (done func(ok bool), err error) {
+func (s *QuotaService) within(ctx context.Context, b *bucket, batch *kv.Batch, g growth) (done func(ok bool), err error) {
 	if !g.grows() {
 		return settled, nil
 	}
@@ -46,13 +55,13 @@ func (s *Service) within(ctx context.Context, b *bucket, batch *kv.Batch, g grow
 			return nil, err
 		}
 	}
-	return s.quotas.reserve(ctx, s, b.Owner.AccountID, g)
+	return s.reserveInAccount(ctx, b.Owner.AccountID, g)
 }
 
 // settled is returned by within if there is nothing to do after the commit.
 func settled(bool) {}
 
-func (s *Service) withinBucket(ctx context.Context, b *bucket, batch *kv.Batch, g growth) error {
+func (s *QuotaService) withinBucket(ctx context.Context, b *bucket, batch *kv.Batch, g growth) error {
 	q := b.Quota
 	if q.Objects > 0 && g.objects > 0 {
 		n, err := s.counter(ctx, b, rows.CntVersions)
@@ -91,7 +100,7 @@ func quotaExceeded(of string) error {
 }
 
 // counter returns the value of a counter of a bucket.
-func (s *Service) counter(ctx context.Context, b *bucket, which byte) (int64, error) {
+func (s *QuotaService) counter(ctx context.Context, b *bucket, which byte) (int64, error) {
 	v, err := s.kv.Get(ctx, b.shards.Home(), b.counter(which))
 	if errors.Is(err, kv.ErrNotFound) {
 		return 0, nil
@@ -110,7 +119,7 @@ type QuotaUse struct {
 }
 
 // SetBucketQuota sets the quota of a bucket. It is for operators and does not authorize.
-func (s *Service) SetBucketQuota(ctx context.Context, name string, q Quota) error {
+func (s *QuotaService) SetBucketQuota(ctx context.Context, name string, q Quota) error {
 	err := q.validate()
 	if err == nil {
 		err = s.setBucketQuota(ctx, name, q)
@@ -118,24 +127,24 @@ func (s *Service) SetBucketQuota(ctx context.Context, name string, q Quota) erro
 	return failed("object.SetBucketQuota", name, err)
 }
 
-func (s *Service) setBucketQuota(ctx context.Context, name string, q Quota) error {
-	b, err := s.loadBucket(ctx, name)
+func (s *QuotaService) setBucketQuota(ctx context.Context, name string, q Quota) error {
+	b, err := s.catalog.loadBucket(ctx, name)
 	if err != nil {
 		return err
 	}
-	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		p.QuotaObjects, p.QuotaBytes = q.Objects, q.Bytes
 		batch.Put(b.stateRow, rows.Encode(p))
 		return nil
 	})
-	s.buckets.drop(name)
+	s.catalog.cache.drop(name)
 	return err
 }
 
 // BucketQuota returns the quota of a bucket and its usage.
-func (s *Service) BucketQuota(ctx context.Context, name string) (QuotaUse, error) {
-	b, err := s.loadBucket(ctx, name)
+func (s *QuotaService) BucketQuota(ctx context.Context, name string) (QuotaUse, error) {
+	b, err := s.catalog.loadBucket(ctx, name)
 	var u Usage
 	if err == nil {
 		u, err = s.usage(ctx, b)
@@ -149,12 +158,12 @@ func (s *Service) BucketQuota(ctx context.Context, name string) (QuotaUse, error
 func (u Usage) quota() Quota { return Quota{Objects: u.Versions, Bytes: u.Bytes + u.UploadBytes} }
 
 // Quotas returns all quotas of accounts and buckets.
-func (s *Service) Quotas(ctx context.Context) ([]QuotaUse, error) {
+func (s *QuotaService) Quotas(ctx context.Context) ([]QuotaUse, error) {
 	all, err := s.listQuotas(ctx)
 	return all, failed("object.Quotas", "", err)
 }
 
-func (s *Service) listQuotas(ctx context.Context) ([]QuotaUse, error) {
+func (s *QuotaService) listQuotas(ctx context.Context) ([]QuotaUse, error) {
 	limits, err := s.readAccountQuotas(ctx)
 	if err != nil {
 		return nil, err
@@ -167,7 +176,7 @@ func (s *Service) listQuotas(ctx context.Context) ([]QuotaUse, error) {
 		}
 		all = append(all, QuotaUse{Quota: q, Account: account, Used: used})
 	}
-	names, err := s.bucketNames(ctx, []byte(rows.CtlName))
+	names, err := s.catalog.bucketNames(ctx, []byte(rows.CtlName))
 	if err != nil {
 		return nil, err
 	}
@@ -183,4 +192,49 @@ func (s *Service) listQuotas(ctx context.Context) ([]QuotaUse, error) {
 		}
 	}
 	return all, nil
+}
+
+// UsageOf returns what a bucket holds.
+func (s *QuotaService) UsageOf(ctx context.Context, who iam.Principal, bucket string) (Usage, error) {
+	b, err := s.access.authorizeBucket(ctx, &who, actListBucket, bucket, "")
+	if err != nil {
+		return Usage{}, failed("object.UsageOf", bucket, err)
+	}
+	u, err := s.usage(ctx, b)
+	return u, failed("object.UsageOf", bucket, err)
+}
+
+func (s *QuotaService) usage(ctx context.Context, b *bucket) (Usage, error) {
+	view, err := s.kv.View(ctx, b.shards.Home())
+	if err != nil {
+		return Usage{}, err
+	}
+	defer view.Close()
+	read := func(counter byte) int64 {
+		v, gerr := view.Get(rows.CounterKey(b.ID, counter))
+		if errors.Is(gerr, kv.ErrNotFound) {
+			return 0
+		}
+		n := int64(0)
+		if gerr == nil {
+			n, gerr = kv.DecodeCounter(v.Data)
+		}
+		err = errors.Join(err, gerr)
+		return n
+	}
+	u := Usage{
+		Versions: read(rows.CntVersions), Bytes: read(rows.CntBytes),
+		Uploads: read(rows.CntUploads), UploadBytes: read(rows.CntUploadBytes),
+	}
+	u.Objects = u.Versions - read(rows.CntMarkers)
+	return u, err
+}
+
+// Usage is what a bucket holds.
+type Usage struct {
+	Objects     int64 // versions without delete markers
+	Versions    int64 // versions and delete markers
+	Bytes       int64 // of all versions
+	Uploads     int64 // multipart uploads that are not completed
+	UploadBytes int64 // of their parts
 }

@@ -2,6 +2,7 @@ package object
 
 import (
 	"github.com/aureole-cloud/aureole/core/checksum"
+	"github.com/aureole-cloud/aureole/core/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
@@ -65,7 +66,7 @@ func setMetadata(d *rows.Detail, h Headers, meta []Meta, tags []tagging.Tag) {
 	for _, m := range meta {
 		d.Meta = append(d.Meta, m.Name, m.Value)
 	}
-	d.Tags = fromTags(tags)
+	d.Tags = tagging.Pairs(tags)
 }
 
 func metadataOf(d *rows.Detail) []Meta {
@@ -79,24 +80,7 @@ func metadataOf(d *rows.Detail) []Meta {
 	return out
 }
 
-func fromTags(tags []tagging.Tag) []string {
-	if len(tags) == 0 {
-		return nil
-	}
-	flat := make([]string, 0, 2*len(tags))
-	for _, t := range tags {
-		flat = append(flat, t.Key, t.Value)
-	}
-	return flat
-}
-
-func toTags(flat []string) []tagging.Tag {
-	if len(flat) == 0 {
-		return nil
-	}
-	out := make([]tagging.Tag, 0, len(flat)/2)
-	for i := 0; i+1 < len(flat); i += 2 {
-		out = append(out, tagging.Tag{Key: flat[i], Value: flat[i+1]})
-	}
-	return out
+// read identifies a read of the version for its blob leases.
+func (r *record) read(b *bucket, key string) bloblease.Read {
+	return bloblease.Read{Bucket: b.ID, Key: r.OriginalKey(key), ID: r.ID}
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/object/collector"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -27,7 +28,7 @@ func TestReferences(t *testing.T) {
 		must(t, err)
 		in.Parts = append(in.Parts, object.CompletePart{Number: n, ETag: res.ETag})
 	}
-	_, err := w.CompleteUpload(ctx, alice, in)
+	_, err := w.Uploads.CompleteUpload(ctx, alice, in)
 	must(t, err)
 	_, err = w.part("open", w.begin("open", nil), 3, body(9, 2*blobSize))
 	must(t, err)
@@ -38,7 +39,7 @@ func TestReferences(t *testing.T) {
 	for shard := 1; shard < w.store.Shards(); shard++ {
 		v, err := w.store.View(ctx, kv.Shard(shard))
 		must(t, err)
-		must(t, object.References(ctx, v, func(r object.Reference) error {
+		must(t, collector.References(ctx, v, func(r collector.Reference) error {
 			named[r.Ref.ID] = true
 			keys[r.Bucket+"/"+r.Key]++
 			return nil

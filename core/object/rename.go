@@ -32,12 +32,12 @@ func (s *Service) Rename(ctx context.Context, who iam.Principal, in *RenameInput
 }
 
 func (s *Service) rename(ctx context.Context, who *iam.Principal, in *RenameInput) error {
-	b, err := s.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
 	if err != nil {
 		return err
 	}
 	for _, action := range [...]string{actGetObject, actDeleteObject} {
-		if err := s.allow(ctx, who, action, b, in.Source); err != nil {
+		if err := s.access.allow(ctx, who, action, b, in.Source); err != nil {
 			return err
 		}
 	}
@@ -50,9 +50,9 @@ func (s *Service) rename(ctx context.Context, who *iam.Principal, in *RenameInpu
 	if err := errors.Join(checkKey(in.Key), checkKey(in.Source)); err != nil {
 		return err
 	}
-	err = s.change(ctx, b, in.Key, func(tx *keyTx) error { return tx.rename(who, in) })
+	err = s.writer.change(ctx, b, in.Key, func(tx *keyTx) error { return tx.rename(who, in) })
 	if errs.KindOf(err) == errs.NotFound {
-		return s.hideNotFound(ctx, who, b, in.Source, err)
+		return s.access.hideNotFound(ctx, who, b, in.Source, err)
 	}
 	return err
 }
@@ -62,7 +62,7 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	if tx.b.Versioning != VersioningOff {
 		return errs.New(errs.NotImplemented, NotImplemented, "Renaming is not implemented in buckets that have or had versioning")
 	}
-	src := keyTx{s: tx.s, ctx: tx.ctx, b: tx.b, key: in.Source, row: rows.ObjectKey(tx.b.ID, in.Source)}
+	src := keyTx{writer: tx.writer, ctx: tx.ctx, b: tx.b, key: in.Source, row: rows.ObjectKey(tx.b.ID, in.Source)}
 	if err := src.readCurrent(); err != nil {
 		return err
 	}
@@ -147,7 +147,7 @@ func (in *RenameInput) checkDestination(cur *record, now time.Time) error {
 // their back references keep it.
 func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 	move := func(from, to []byte) error {
-		v, err := tx.s.kv.Get(tx.ctx, src.shard(), from)
+		v, err := tx.writer.kv.Get(tx.ctx, src.shard(), from)
 		if errors.Is(err, kv.ErrNotFound) {
 			return errAgain // the object was deleted in between
 		} else if err != nil {
@@ -164,7 +164,7 @@ func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 	case rec.Is(rows.FlagInline):
 		return move(rows.BodyKey(tx.b.ID, src.key, rec.ID), rows.BodyKey(tx.b.ID, tx.key, rec.ID))
 	case rec.Is(rows.FlagManifest):
-		m, err := tx.s.manifestOf(tx.ctx, tx.b, src.key, rec.ID)
+		m, err := tx.writer.index.manifestOf(tx.ctx, tx.b, src.key, rec.ID)
 		if err != nil {
 			if isMoved(err) {
 				return errAgain
@@ -189,41 +189,4 @@ func (tx *keyTx) moveBody(src *keyTx, rec *record) error {
 	}
 	tx.batch.Put(rec.MovedRow(tx.b.ID), []byte(tx.key))
 	return nil
-}
-
-// inRenamed checks the objects that had the key of the blob when it was written and were renamed since.
-func (c *referenceSearch) inRenamed() (bool, error) {
-	id := c.Upload
-	if id.IsZero() {
-		id = c.WriteID
-	}
-	v, err := c.view.Get(rows.MovedKey(c.Bucket, c.Key, id))
-	if err == nil {
-		return c.at(string(v.Data)).inAny()
-	} else if !errors.Is(err, kv.ErrNotFound) {
-		return false, err
-	}
-	lower := rows.KeyPrefix(rows.FamMoved, c.Bucket, c.Key, 0)
-	it := c.view.Scan(kv.ScanOptions{Lower: lower, Upper: append(lower[:len(lower):len(lower)], endOfVersions...)})
-	live := false
-	err = nil
-	for ok := it.First(); ok && !live && err == nil; ok = it.Next() {
-		live, err = c.at(string(it.Value())).inAny()
-	}
-	return live, errors.Join(err, it.Close())
-}
-
-// at returns the claim for another key.
-func (c *referenceSearch) at(key string) *referenceSearch {
-	d := *c
-	d.Key = key
-	return &d
-}
-
-func (c *referenceSearch) inAny() (bool, error) {
-	live, err := c.inCurrent()
-	if !live && err == nil {
-		live, err = c.inVersions()
-	}
-	return live, err
 }

@@ -57,11 +57,11 @@ func TestRename(t *testing.T) {
 				if left := w.collect(time.Nanosecond); left != 0 {
 					t.Errorf("%d blobs are left", left)
 				}
-				u, err := w.UsageOf(ctx, alice, "bkt")
+				u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 				if err != nil || u != (object.Usage{}) {
 					t.Errorf("usage = %+v, %v", u, err)
 				}
-				must(t, w.DeleteBucket(ctx, alice, "bkt"))
+				must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 			})
 		}
 	}
@@ -70,18 +70,18 @@ func TestRename(t *testing.T) {
 func TestRenameOfUpload(t *testing.T) {
 	w := newWorld(t, evenBlobs, func(c *object.Config) { c.MinPartSize = 1 })
 	w.bucket("bkt")
-	up, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "a"})
+	up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "a"})
 	must(t, err)
 	in := &object.CompleteInput{Bucket: "bkt", Key: "a", UploadID: up.UploadID}
 	var whole []byte
 	for n := 1; n <= 3; n++ {
 		data := body(n, 300_000)
-		p, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "a", UploadID: up.UploadID, PartNumber: n, Body: bytes.NewReader(data), Size: int64(len(data))})
+		p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "a", UploadID: up.UploadID, PartNumber: n, Body: bytes.NewReader(data), Size: int64(len(data))})
 		must(t, err)
 		in.Parts = append(in.Parts, object.CompletePart{Number: n, ETag: p.ETag})
 		whole = append(whole, data...)
 	}
-	_, err = w.CompleteUpload(ctx, alice, in)
+	_, err = w.Uploads.CompleteUpload(ctx, alice, in)
 	must(t, err)
 	blobs := w.collect(1 << 62)
 	must(t, w.rename("a", "b"))
@@ -90,7 +90,7 @@ func TestRenameOfUpload(t *testing.T) {
 	}
 	w.wantBody("bkt", "b", "", whole)
 	// If versioning is enabled later, the renamed version remains as a noncurrent one.
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	w.put("bkt", "b", body(9, 10))
 	if left := w.collect(time.Nanosecond); left != blobs {
 		t.Errorf("%d blobs are left, want %d", left, blobs)

@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 )
 
 // TestReplicationKeepsEncryption checks that a replica has the same kind of encryption as the original, with the key of the
@@ -14,7 +15,7 @@ import (
 func TestReplicationKeepsEncryption(t *testing.T) {
 	w, f := replicationWorld(t)
 	w.versioned("keyed")
-	must(t, w.PutBucketEncryption(ctx, alice, "keyed", object.BucketEncryption{Method: object.EncryptKMSTwice}))
+	must(t, w.Configs.PutBucketEncryption(ctx, alice, "keyed", object.BucketEncryption{Method: object.EncryptKMSTwice}))
 	k, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID, Alias: "replicas"})
 	must(t, err)
 	other, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID, Alias: "originals"})
@@ -28,14 +29,14 @@ func TestReplicationKeepsEncryption(t *testing.T) {
 		asked      object.Encryption
 		dst, keyed object.EncryptionMethod
 		key        string // of the replica in dst
-		away       object.Encryption
+		away       replication.Encryption
 	}{
-		"plain":  {object.Encryption{}, object.EncryptNone, object.EncryptKMSTwice, "", object.Encryption{}},
-		"sealed": {object.Encryption{Method: object.EncryptS3}, object.EncryptS3, object.EncryptS3, "", object.Encryption{}},
+		"plain":  {object.Encryption{}, object.EncryptNone, object.EncryptKMSTwice, "", replication.Encryption{}},
+		"sealed": {object.Encryption{Method: object.EncryptS3}, object.EncryptS3, object.EncryptS3, "", replication.Encryption{}},
 		"kms": {object.Encryption{Method: object.EncryptKMS, KeyID: other.ARN}, object.EncryptKMS, object.EncryptKMS, k.ARN,
-			object.Encryption{Method: object.EncryptKMS, KeyID: "alias/replicas"}},
+			replication.Encryption{KMS: true, KeyID: "alias/replicas"}},
 		"twice": {object.Encryption{Method: object.EncryptKMSTwice}, object.EncryptKMSTwice, object.EncryptKMSTwice, k.ARN,
-			object.Encryption{Method: object.EncryptKMSTwice, KeyID: "alias/replicas"}},
+			replication.Encryption{KMS: true, DualLayer: true, KeyID: "alias/replicas"}},
 	} {
 		text := []byte("the text of " + key)
 		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: key, Body: bytes.NewReader(text), Size: int64(len(text)), Encryption: c.asked})

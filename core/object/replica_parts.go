@@ -6,6 +6,7 @@ import (
 	"crypto/md5"
 	"io"
 	"slices"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/checksum"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -15,8 +16,8 @@ import (
 
 // storeParts is like store, for the replica of an object that was uploaded in parts. The replica has the same parts, and so
 // the same ETag and checksum. Clients that compare the two need that.
-func (s *Service) storeParts(ctx context.Context, b *bucket, key string, rec *record, body io.Reader, like found, m *rows.Manifest, env *envelope) error {
-	w := partsWriter{s: s, b: b, key: key, env: env, upload: rows.NewVersionID(s.now(), rows.VersionID{})}
+func (wr *writer) storeParts(ctx context.Context, b *bucket, key string, rec *record, body io.Reader, like found, m *rows.Manifest, env *envelope) error {
+	w := partsWriter{bodies: wr.bodies, b: b, key: key, env: env, upload: rows.NewVersionID(time.Now(), rows.VersionID{})}
 	defer w.end()
 	var failed error
 	if err := m.Each(0, func(_ int, _ int64, p *rows.Part) bool {
@@ -26,7 +27,7 @@ func (s *Service) storeParts(ctx context.Context, b *bucket, key string, rec *re
 		failed = err
 	}
 	if failed != nil {
-		s.dropBlobs(ctx, w.pieces)
+		wr.bodies.dropBlobs(ctx, w.pieces)
 		return failed
 	}
 	rec.Flags = rows.FlagMultipart | rows.FlagManifest
@@ -41,7 +42,7 @@ func (s *Service) storeParts(ctx context.Context, b *bucket, key string, rec *re
 	}
 	total.Sum(rec.MD5[:0])
 	chunks := rows.EncodeManifest(w.parts)
-	err := s.change(ctx, b, key, func(tx *keyTx) error {
+	err := wr.change(ctx, b, key, func(tx *keyTx) error {
 		if err := env.checkUnchanged(b.Encryption, tx.b.Encryption); err != nil {
 			return err
 		}
@@ -50,14 +51,14 @@ func (s *Service) storeParts(ctx context.Context, b *bucket, key string, rec *re
 		return tx.write(rec)
 	})
 	if err != nil {
-		s.dropUnlessCommitted(ctx, err, w.pieces)
+		wr.bodies.dropUnlessCommitted(ctx, err, w.pieces)
 	}
 	return err
 }
 
 // partsWriter stores a body part by part, as if it were uploaded in parts.
 type partsWriter struct {
-	s      *Service
+	bodies *bodyStore
 	b      *bucket
 	key    string
 	env    *envelope
@@ -69,15 +70,15 @@ type partsWriter struct {
 
 // writePart stores the next part, which has the size and checksums of p.
 func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Part) error {
-	id := rows.NewVersionID(w.s.now(), w.upload)
+	id := rows.NewVersionID(time.Now(), w.upload)
 	note := rows.BackRef{Bucket: w.b.ID, Key: w.key, WriteID: id, Upload: w.upload, Number: p.Number}
 	src := bodySource{body: io.LimitReader(body, p.Size), size: p.Size, inline: -1, cipher: w.env.newCipher(id)}
 	for _, want := range p.Sums {
 		src.compute = append(src.compute, want.Algorithm)
 	}
-	w.s.leases.acquire(writeLease(id))
+	w.bodies.leases.AcquireWrite(id)
 	w.begun = append(w.begun, id)
-	in, err := w.s.ingest(ctx, &src, &blobPlacer{bucket: w.b.ID, key: w.key, id: id, owner: note.Encode()})
+	in, err := w.bodies.ingest(ctx, &src, &blobPlacer{bucket: w.b.ID, key: w.key, id: id, owner: note.Encode()})
 	if err != nil {
 		return err
 	}
@@ -101,6 +102,6 @@ func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Par
 // end releases the leases of the writes, once their rows are committed or never will be.
 func (w *partsWriter) end() {
 	for _, id := range w.begun {
-		w.s.leases.release(writeLease(id))
+		w.bodies.leases.ReleaseWrite(id)
 	}
 }

@@ -21,8 +21,8 @@ func TestReplicationOfUploads(t *testing.T) {
 	for _, b := range []string{"plain", "sealed", "keyed"} {
 		w.versioned(b)
 	}
-	must(t, w.PutBucketEncryption(ctx, alice, "sealed", object.BucketEncryption{Method: object.EncryptS3}))
-	must(t, w.PutBucketEncryption(ctx, alice, "keyed", object.BucketEncryption{Method: object.EncryptKMS}))
+	must(t, w.Configs.PutBucketEncryption(ctx, alice, "sealed", object.BucketEncryption{Method: object.EncryptS3}))
+	must(t, w.Configs.PutBucketEncryption(ctx, alice, "keyed", object.BucketEncryption{Method: object.EncryptKMS}))
 	w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::plain"}, bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::sealed"}, bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::keyed"})
 
 	parts := map[int][]byte{1: body(1, 300<<10), 2: body(2, 70), 7: body(3, 100<<10), 9: {}}
@@ -45,16 +45,16 @@ func TestReplicationOfUploads(t *testing.T) {
 			var versions []string
 			var head *object.GetResult
 			for range 2 { // so that one is noncurrent
-				u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "src", Key: c.name, ChecksumAlgorithm: c.algorithm, ChecksumType: c.typ, Encryption: c.enc})
+				u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "src", Key: c.name, ChecksumAlgorithm: c.algorithm, ChecksumType: c.typ, Encryption: c.enc})
 				must(t, err)
 				var list []object.CompletePart
 				for _, n := range numbers {
 					in := &object.PartInput{Bucket: "src", Key: c.name, UploadID: u.UploadID, PartNumber: n, Body: bytes.NewReader(parts[n]), Size: int64(len(parts[n]))}
-					p, err := w.UploadPart(ctx, alice, in)
+					p, err := w.Uploads.UploadPart(ctx, alice, in)
 					must(t, err)
 					list = append(list, object.CompletePart{Number: n, ETag: p.ETag, Checksums: p.Checksums})
 				}
-				made, err := w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "src", Key: c.name, UploadID: u.UploadID, Parts: list})
+				made, err := w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "src", Key: c.name, UploadID: u.UploadID, Parts: list})
 				must(t, err)
 				versions = append(versions, made.VersionID)
 				head = w.status(c.name, object.ReplicationCompleted)

@@ -4,11 +4,11 @@ import (
 	"context"
 	"slices"
 
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/object/outbox"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 	"github.com/aureole-cloud/aureole/core/object/rows"
-	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
 // ReplicationStatus is the replication status of a version.
@@ -28,50 +28,9 @@ func (r ReplicationStatus) String() string {
 	return [...]string{"", "PENDING", "COMPLETED", "FAILED", "REPLICA"}[min(int(r), 4)]
 }
 
-// replicationConfig is the stored form of a replication configuration.
-type replicationConfig struct {
-	bucketconfig.Replication
-	RequestedBy *iam.PrincipalRef `json:",omitempty"` // whose permissions apply; nil in old configurations
-	ByRole      bool              `json:",omitempty"` // those of the role apply instead; false only in old configurations
-}
-
-// Replicator writes to buckets of other stores. It knows them by names that the operator has configured.
-type Replicator interface {
-	// Knows reports whether a destination exists and the account may use it.
-	Knows(ctx context.Context, to RemoteBucket) (bool, error)
-	// PutReplica stores an object. It returns ErrRefused if trying again will not help.
-	PutReplica(ctx context.Context, to RemoteBucket, r *Replica) error
-	// TagReplica replaces the tags of an object.
-	TagReplica(ctx context.Context, to RemoteBucket, key string, tags []tagging.Tag) error
-	// AnnotateReplica adds an annotation to an object.
-	AnnotateReplica(ctx context.Context, to RemoteBucket, key, annotation string, payload Body, size int64) error
-	// DeleteReplica creates a delete marker, or deletes the object if the bucket is not versioned.
-	DeleteReplica(ctx context.Context, to RemoteBucket, key string) error
-}
-
-// RemoteBucket is the part of a bucket in another store that belongs to one account. No account can see or change the
-// replicas of another one there.
-type RemoteBucket struct {
-	Name    string // as configured by the operator
-	Account string // account whose objects are replicated
-}
-
-// Replica is an object to be stored at a destination.
-type Replica struct {
-	Key          string
-	Body         Body
-	Size         int64
-	Headers      Headers
-	Metadata     []Meta
-	Tags         []tagging.Tag
-	StorageClass string
-	Encryption   Encryption // SSE-KMS, if the object is encrypted with it; else the destination decides
-	Parts        []int64    // sizes of the parts it was uploaded in; nil if it was not
-}
-
 // Replication returns the replication configuration of a bucket.
-func (s *Service) Replication(ctx context.Context, who iam.Principal, bucket string) (*bucketconfig.Replication, error) {
-	c, err := readConfig(ctx, s, who, bucket, ConfigReplication, parseJSON[*replicationConfig])
+func (s *ConfigService) Replication(ctx context.Context, who iam.Principal, bucket string) (*bucketconfig.Replication, error) {
+	c, err := readConfig(ctx, s, who, bucket, ConfigReplication, parseJSON[*replication.StoredConfig])
 	if err != nil {
 		return nil, err
 	}
@@ -79,54 +38,20 @@ func (s *Service) Replication(ctx context.Context, who iam.Principal, bucket str
 }
 
 // PutReplication replaces the replication configuration of a bucket. It applies to versions that are written after it.
-func (s *Service) PutReplication(ctx context.Context, who iam.Principal, bucket string, r *bucketconfig.Replication) error {
+func (s *ConfigService) PutReplication(ctx context.Context, who iam.Principal, bucket string, r *bucketconfig.Replication) error {
 	return failed("object.PutReplication", bucket, s.putReplication(ctx, who, bucket, r))
 }
 
-func (s *Service) putReplication(ctx context.Context, who iam.Principal, bucket string, r *bucketconfig.Replication) error {
-	b, err := s.authorizeBucketConfig(ctx, &who, ConfigReplication.rule().put, bucket)
+func (s *ConfigService) putReplication(ctx context.Context, who iam.Principal, bucket string, r *bucketconfig.Replication) error {
+	b, err := s.access.authorizeBucketConfig(ctx, &who, ConfigReplication.rule().put, bucket)
 	if err != nil {
 		return err
 	}
-	if who.Anonymous { // anonymous requests have no permissions to replicate with
-		return errs.New(errs.Denied, AccessDenied, "Access Denied").On(bucket)
-	}
-	if b.Versioning != VersioningEnabled {
-		return invalidRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
-	}
-	if err := r.Validate(func(rule *bucketconfig.ReplicationRule) error { return s.checkDestination(ctx, b, rule) }); err != nil {
+	stored, err := s.replication.Prepare(ctx, who, s.access.toReplication(b), r)
+	if err != nil {
 		return err
 	}
-	if err := s.passRole(ctx, who, b, r.Role); err != nil {
-		return err
-	}
-	ref := who.Ref()
-	return s.putJSON(ctx, who, bucket, ConfigReplication, replicationConfig{*r, &ref, true})
-}
-
-// checkDestination returns an error if the destination of a rule cannot hold replicas. It stores in the rule what kind of
-// destination it is.
-func (s *Service) checkDestination(ctx context.Context, b *bucket, r *bucketconfig.ReplicationRule) error {
-	name := r.Destination()
-	remote, err := s.hasTarget(ctx, b, name)
-	if err != nil || remote {
-		r.Remote = remote
-		return err
-	}
-	if name == b.Name {
-		return invalidRequest("Destination bucket cannot be the same as the source bucket.")
-	}
-	to, err := s.bucket(ctx, name)
-	switch {
-	case errs.KindOf(err) == errs.NotFound, err == nil && to.Versioning != VersioningEnabled:
-		return invalidRequest("Destination bucket must have versioning enabled.")
-	case err != nil:
-		return err
-	case r.Account != "" && r.Account != to.Owner.AccountID:
-		return bucketconfig.Argument("Account", r.Account, "The account does not own the destination bucket")
-	}
-	r.Owner = to.Owner.AccountID
-	return nil
+	return s.putJSON(ctx, who, bucket, ConfigReplication, stored)
 }
 
 // replicate enqueues the version that the transaction writes for replication, if a rule applies to it. Replicas are not
@@ -144,6 +69,62 @@ func (tx *keyTx) replicate(r *record) {
 	r.Detail.Replication, r.Detail.ReplicationLeft = uint8(ReplicationPending), uint32(len(to))
 	row := &rows.Outbox{Event: uint8(r.cause.event), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.UnixMilli()}
 	for _, name := range to {
-		tx.enqueue(queueReplicate+name, row)
+		tx.enqueue(outbox.Replicate, name, row)
+	}
+}
+
+// replicateAgain enqueues a version for replication again, because its tags have changed.
+func (tx *keyTx) replicateAgain(r *record) {
+	switch ReplicationStatus(r.Detail.Replication) {
+	case ReplicationPending, ReplicationCompleted, ReplicationFailed:
+	default:
+		return
+	}
+	if conf := tx.b.settings.replicate; conf != nil {
+		if to := conf.Destinations(r.toVersion(tx.key)); len(to) > 0 {
+			row := &rows.Outbox{Event: uint8(bucketconfig.EventTagged), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.UnixMilli()}
+			for _, name := range to {
+				tx.enqueue(outbox.Replicate, name, row)
+			}
+			r.Detail.ReplicationLeft += uint32(len(to))
+			r.Detail.Replication = uint8(ReplicationPending)
+		}
+	}
+}
+
+// replicateAnnotation enqueues an annotation for all destinations of its version. It does nothing if the version is not
+// replicated, or is itself a replica.
+func (tx *keyTx) replicateAnnotation(r *record, name string, a *annotation) {
+	a.Detail.Replication, a.Detail.ReplicationLeft = 0, 0
+	conf := tx.b.settings.replicate
+	switch ReplicationStatus(r.Detail.Replication) {
+	case ReplicationPending, ReplicationCompleted, ReplicationFailed:
+	default:
+		return
+	}
+	if conf == nil {
+		return
+	}
+	to := conf.Destinations(r.toVersion(tx.key))
+	if len(to) == 0 {
+		return
+	}
+	a.Detail.Replication, a.Detail.ReplicationLeft = uint8(ReplicationPending), uint32(len(to))
+	row := &rows.Outbox{Event: uint8(bucketconfig.EventAnnotated), Key: tx.key, ID: slices.Clone(r.ID[:]), Time: tx.now.UnixMilli(), Annotation: name}
+	for _, destination := range to {
+		tx.enqueue(outbox.Replicate, destination, row)
+	}
+}
+
+// setReplicationStatus updates the replication status with the result of one destination.
+func setReplicationStatus(d *rows.Detail, status ReplicationStatus) {
+	if d.ReplicationLeft > 0 {
+		d.ReplicationLeft--
+	}
+	switch {
+	case status == ReplicationFailed:
+		d.Replication = uint8(ReplicationFailed)
+	case d.ReplicationLeft == 0 && ReplicationStatus(d.Replication) == ReplicationPending:
+		d.Replication = uint8(ReplicationCompleted)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 	"github.com/aureole-cloud/aureole/core/object/storageclass"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
@@ -23,16 +24,16 @@ type far struct {
 	fail  error
 	names []string
 	log   []string
-	enc   map[string]object.Encryption // of the last put, by key
+	enc   map[string]replication.Encryption // of the last put, by key
 }
 
-func (f *far) encryption(key string) object.Encryption {
+func (f *far) encryption(key string) replication.Encryption {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.enc[key]
 }
 
-func (f *far) Knows(_ context.Context, to object.RemoteBucket) (bool, error) {
+func (f *far) Knows(_ context.Context, to replication.RemoteBucket) (bool, error) {
 	return slices.Contains(f.names, to.Name), nil
 }
 
@@ -46,25 +47,25 @@ func (f *far) note(s string) error {
 	return nil
 }
 
-func (f *far) PutReplica(_ context.Context, to object.RemoteBucket, r *object.Replica) error {
+func (f *far) PutReplica(_ context.Context, to replication.RemoteBucket, r *replication.Replica) error {
 	data, err := io.ReadAll(r.Body)
 	if err != nil {
 		return err
 	}
 	f.mu.Lock()
 	if f.enc == nil {
-		f.enc = map[string]object.Encryption{}
+		f.enc = map[string]replication.Encryption{}
 	}
 	f.enc[r.Key] = r.Encryption
 	f.mu.Unlock()
 	return f.note(fmt.Sprintf("put %s/%s %d %v %v %s", to.Name, r.Key, len(data), r.Metadata, r.Tags, r.StorageClass))
 }
 
-func (f *far) TagReplica(_ context.Context, to object.RemoteBucket, key string, tags []tagging.Tag) error {
+func (f *far) TagReplica(_ context.Context, to replication.RemoteBucket, key string, tags []tagging.Tag) error {
 	return f.note(fmt.Sprintf("tag %s/%s %v", to.Name, key, tags))
 }
 
-func (f *far) AnnotateReplica(_ context.Context, to object.RemoteBucket, key, annotation string, payload object.Body, size int64) error {
+func (f *far) AnnotateReplica(_ context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64) error {
 	data, err := io.ReadAll(payload)
 	if err != nil {
 		return err
@@ -72,7 +73,7 @@ func (f *far) AnnotateReplica(_ context.Context, to object.RemoteBucket, key, an
 	return f.note(fmt.Sprintf("annotate %s/%s %s %d %s", to.Name, key, annotation, size, data))
 }
 
-func (f *far) DeleteReplica(_ context.Context, to object.RemoteBucket, key string) error {
+func (f *far) DeleteReplica(_ context.Context, to replication.RemoteBucket, key string) error {
 	return f.note("delete " + to.Name + "/" + key)
 }
 
@@ -104,7 +105,7 @@ func (w *world) replicate(rules ...bucketconfig.ReplicationRule) {
 			rules[i].Markers = ptr(false)
 		}
 	}
-	must(w.t, w.PutReplication(ctx, alice, "src", &bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: rules}))
+	must(w.t, w.Configs.PutReplication(ctx, alice, "src", &bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: rules}))
 }
 
 // status waits until the replication of a version has ended and returns the version.
@@ -224,7 +225,7 @@ func TestReplicationAway(t *testing.T) {
 		log := slices.Clone(f.log)
 		f.mu.Unlock()
 		if len(log) == 3 {
-			wantList(t, log, "put away/a/b/1 3 [] [] STANDARD", "tag away/a/b/1 [{k v}]", "delete away/a/b/1")
+			wantList(t, log, "put away/a/b/1 3 map[] [] STANDARD", "tag away/a/b/1 [{k v}]", "delete away/a/b/1")
 			break
 		}
 		if time.Now().After(deadline) {
@@ -232,7 +233,7 @@ func TestReplicationAway(t *testing.T) {
 		}
 	}
 	// If the destination refuses an object permanently, the replication fails.
-	f.set(fmt.Errorf("%w: no", object.ErrRefused))
+	f.set(fmt.Errorf("%w: no", replication.ErrRefused))
 	w.put("src", "a/2", nil)
 	w.status("a/2", object.ReplicationFailed)
 	w.status("other", object.ReplicationNone)
@@ -242,7 +243,7 @@ func TestReplicationRefusals(t *testing.T) {
 	w, _ := replicationWorld(t)
 	w.bucket("plain")
 	put := func(bucket string, r bucketconfig.ReplicationRule) error {
-		return w.PutReplication(ctx, alice, bucket, &bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: []bucketconfig.ReplicationRule{r}})
+		return w.Configs.PutReplication(ctx, alice, bucket, &bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: []bucketconfig.ReplicationRule{r}})
 	}
 	dst := "arn:aws:s3:::dst"
 	all := &bucketconfig.Filter{}
@@ -270,13 +271,13 @@ func TestReplicationRefusals(t *testing.T) {
 	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "dst" })), errs.Invalid, object.InvalidArgument)
 	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Class = "COLD" })), errs.Invalid, storageclass.Invalid)
 	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Account = "999999999999" })), errs.Invalid, object.InvalidArgument)
-	wantErr(t, w.PutReplication(ctx, alice, "src", &bucketconfig.Replication{}), errs.Invalid, bucketconfig.MalformedDocument)
-	wantErr(t, w.PutReplication(ctx, bob, "src", &bucketconfig.Replication{}), errs.Denied, "AccessDenied")
-	_, err := w.Replication(ctx, alice, "src")
+	wantErr(t, w.Configs.PutReplication(ctx, alice, "src", &bucketconfig.Replication{}), errs.Invalid, bucketconfig.MalformedDocument)
+	wantErr(t, w.Configs.PutReplication(ctx, bob, "src", &bucketconfig.Replication{}), errs.Denied, "AccessDenied")
+	_, err := w.Configs.Replication(ctx, alice, "src")
 	wantErr(t, err, errs.NotFound, object.NoSuchReplication)
 	must(t, put("src", fine))
-	must(t, w.SetVersioning(ctx, alice, "src", object.VersioningEnabled))
-	wantErr(t, w.SetVersioning(ctx, alice, "src", object.VersioningSuspended), errs.Conflict, object.InvalidBucketState)
-	must(t, w.DeleteBucketConfig(ctx, alice, "src", object.ConfigReplication))
-	must(t, w.SetVersioning(ctx, alice, "src", object.VersioningSuspended))
+	must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningEnabled))
+	wantErr(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended), errs.Conflict, object.InvalidBucketState)
+	must(t, w.Configs.DeleteBucketConfig(ctx, alice, "src", object.ConfigReplication))
+	must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended))
 }

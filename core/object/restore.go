@@ -63,7 +63,7 @@ func (s *Service) RestoreObject(ctx context.Context, who iam.Principal, in *Rest
 }
 
 func (s *Service) restoreObject(ctx context.Context, who *iam.Principal, in *RestoreInput) (*RestoreResult, error) {
-	b, err := s.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: actRestoreObject, key: in.Key, version: in.VersionID})
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: actRestoreObject, key: in.Key, version: in.VersionID})
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +71,7 @@ func (s *Service) restoreObject(ctx context.Context, who *iam.Principal, in *Res
 		return nil, err
 	}
 	res := &RestoreResult{}
-	err = s.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
+	err = s.writer.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
 		if !storageclass.Archived(f.Class) {
 			return archivedState(f.Class, "Restore is not allowed for the object's current storage class")
 		}
@@ -85,13 +85,13 @@ func (s *Service) restoreObject(ctx context.Context, who *iam.Principal, in *Res
 		*res = RestoreResult{VersionID: f.versionID(tx.b.Versioning), Already: now != nil}
 		from := tx.now
 		if now == nil {
-			from = from.Add(s.cfg.RestoreDelay)
+			from = from.Add(s.restoreDelay)
 			f.Detail.RestoreAt = from.UnixMilli()
 		}
-		f.Detail.RestoreUntil = s.life.days.After(from, in.Days).UnixMilli()
+		f.Detail.RestoreUntil = s.day.After(from, in.Days).UnixMilli()
 		if now == nil {
 			tx.emit(eventCause{bucketconfig.EventRestore, who}, f.record)
-			if s.cfg.RestoreDelay == 0 {
+			if s.restoreDelay == 0 {
 				tx.emit(eventCause{bucketconfig.EventRestored, nil}, f.record)
 			}
 		}

@@ -313,24 +313,30 @@ func TestWhoMayDoWhat(t *testing.T) {
 			_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key", VersionID: "null"})
 			return err
 		},
-		"s3:ListBucket":           func() error { _, err := w.List(ctx, alice, &object.ListInput{Bucket: "bkt"}); return err },
-		"s3:CreateBucket":         func() error { _, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "new"}); return err },
-		"s3:DeleteBucket":         func() error { return w.DeleteBucket(ctx, alice, "bkt") },
-		"s3:ListAllMyBuckets":     func() error { _, err := w.ListBuckets(ctx, alice, object.ListBucketsInput{}); return err },
-		"s3:GetBucketTagging":     func() error { _, err := w.BucketTagging(ctx, alice, "bkt"); return err },
-		"s3:PutBucketTagging":     func() error { return w.PutBucketTagging(ctx, alice, "bkt", nil) },
+		"s3:ListBucket": func() error { _, err := w.List(ctx, alice, &object.ListInput{Bucket: "bkt"}); return err },
+		"s3:CreateBucket": func() error {
+			_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "new"})
+			return err
+		},
+		"s3:DeleteBucket":         func() error { return w.Buckets.DeleteBucket(ctx, alice, "bkt") },
+		"s3:ListAllMyBuckets":     func() error { _, err := w.Buckets.ListBuckets(ctx, alice, object.ListBucketsInput{}); return err },
+		"s3:GetBucketTagging":     func() error { _, err := w.Buckets.BucketTagging(ctx, alice, "bkt"); return err },
+		"s3:PutBucketTagging":     func() error { return w.Buckets.PutBucketTagging(ctx, alice, "bkt", nil) },
 		"s3:GetObjectTagging":     func() error { _, _, err := w.Tagging(ctx, alice, "bkt", "key", ""); return err },
 		"s3:PutObjectTagging":     func() error { _, err := w.PutTagging(ctx, alice, "bkt", "key", "", nil); return err },
 		"s3:DeleteObjectTagging":  func() error { _, err := w.DeleteTagging(ctx, alice, "bkt", "key", ""); return err },
 		"s3:GetObjectAttributes":  func() error { _, err := w.Attributes(ctx, alice, "bkt", "key", "", 10, 0, nil); return err },
-		"s3:AbortMultipartUpload": func() error { return w.AbortUpload(ctx, alice, "bkt", "key", "x") },
+		"s3:AbortMultipartUpload": func() error { return w.Uploads.AbortUpload(ctx, alice, "bkt", "key", "x") },
 		"s3:ListMultipartUploadParts": func() error {
-			_, err := w.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: "key", UploadID: "x"})
+			_, err := w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: "key", UploadID: "x"})
 			return err
 		},
-		"s3:ListBucketMultipartUploads": func() error { _, err := w.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt"}); return err },
-		"s3:GetBucketVersioning":        func() error { _, err := w.BucketVersioning(ctx, alice, "bkt"); return err },
-		"s3:PutBucketVersioning":        func() error { return w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled) },
+		"s3:ListBucketMultipartUploads": func() error {
+			_, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt"})
+			return err
+		},
+		"s3:GetBucketVersioning": func() error { _, err := w.Configs.BucketVersioning(ctx, alice, "bkt"); return err },
+		"s3:PutBucketVersioning": func() error { return w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled) },
 	}
 	for action, call := range calls {
 		w.rules.set(action)

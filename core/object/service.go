@@ -1,56 +1,66 @@
 package object
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/object/bloblease"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/core/object/collector"
+	"github.com/aureole-cloud/aureole/core/object/lifecycle"
+	"github.com/aureole-cloud/aureole/core/object/notify"
+	"github.com/aureole-cloud/aureole/core/object/outbox"
+	"github.com/aureole-cloud/aureole/core/object/replication"
 	"github.com/aureole-cloud/aureole/core/object/rows"
-	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Usage is what a bucket holds.
-type Usage struct {
-	Objects     int64 // versions without delete markers
-	Versions    int64 // versions and delete markers
-	Bytes       int64 // of all versions
-	Uploads     int64 // multipart uploads that are not completed
-	UploadBytes int64 // of their parts
-}
-
-// Service implements buckets and objects. All methods are safe for concurrent use.
+// Service implements the requests on objects and their versions, and its fields implement the other requests. Everything is
+// safe for concurrent use.
 type Service struct {
-	cfg    Config
-	kv     kv.Store
-	blobs  *blobpool.Pool
-	log    *slog.Logger
-	shards *rows.ShardMap
+	Buckets     *BucketService
+	Configs     *ConfigService
+	Uploads     *UploadService
+	Annotations *AnnotationService
+	Quotas      *QuotaService
 
-	buckets bucketCache
-	names   stripes // serialize the creation and deletion of buckets with the same name on this node
-	keys    stripes // locks for writers of one key, used after conflicts
-	leases  localLeases
-	orphans orphanCandidates
-	bodies  bodyPools
-	pages   sync.Pool // *pageBuffer
-	folders prefixPages
-	records sync.Pool // *record
-	quotas  accountQuotas
-	life    lifecycleWorker
-	outbox  outbox
+	Leases    *bloblease.Table
+	Collector *collector.Collector
+	Lifecycle *lifecycle.Worker
 
-	stop context.CancelFunc
-	done sync.WaitGroup
+	kv           kv.Store
+	kms          *kms.Service
+	catalog      *catalog
+	index        *index
+	access       *authorizer
+	keyring      *keyring
+	bodies       *bodyStore
+	reader       *reader
+	writer       *writer
+	dialect      *compat.Dialect
+	day          bucketconfig.Day
+	restoreDelay time.Duration
+	pages        sync.Pool // *pageBuffer
+	prefixPages  prefixPages
+
+	lifecycleStore *lifecycleStore
+	notifier       *notify.Sender
+	outbox         *outbox.Outbox
+	outboxWorker   *outbox.Worker
+	stop           context.CancelFunc
+	done           sync.WaitGroup
 }
 
-// Open opens the object store with the store and the blobs of cfg. It completes or undoes what a crash has interrupted, and
-// starts the background work. The caller must call Close.
+// Open opens the object store with the store and the blobs of cfg. It completes or undoes what a crash has interrupted,
+// and starts the background work. The caller must call Close.
 func Open(ctx context.Context, cfg Config) (*Service, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -60,34 +70,98 @@ func Open(ctx context.Context, cfg Config) (*Service, error) {
 	if err != nil {
 		return nil, fmt.Errorf("object: open: %w", err)
 	}
-	s := &Service{cfg: cfg, kv: cfg.Store, blobs: cfg.Blobs, log: cfg.Logger, shards: shards}
-	s.quotas.any.Store(true) // until the quotas have been read
-	if err := s.resumeIntents(ctx); err != nil {
+	s := &Service{
+		kv: cfg.Store, kms: cfg.Keys, dialect: &cfg.Dialect, restoreDelay: cfg.RestoreDelay,
+		day: cmp.Or(bucketconfig.Day(cfg.LifecycleDay), bucketconfig.CalendarDay),
+	}
+	s.connectStorage(&cfg, shards)
+	s.connectRequests(&cfg, shards, s.connectWorkers(&cfg, shards))
+	if err := s.Buckets.resumeIntents(ctx); err != nil {
 		return nil, fmt.Errorf("object: open: finish changes of buckets: %w", err)
 	}
-	s.leases.holders = make(map[lease]int)
-	if s.shared() { // the other nodes must know this one before it writes a blob
-		if err := s.renewLeases(ctx); err != nil {
-			return nil, fmt.Errorf("object: open: leases: %w", err)
-		}
+	if err := s.Leases.Renew(ctx); err != nil { // the other nodes must know this node before it writes a blob
+		return nil, fmt.Errorf("object: open: blob leases: %w", err)
 	}
-	background, stop := context.WithCancel(context.WithoutCancel(ctx))
-	s.stop = stop
-	s.done.Go(func() { controlstore.Invalidate(background, s.kv, s.log, s.forget, s.rowChanged) })
-	if s.life.days = bucketconfig.CalendarDay; cfg.LifecycleDay > 0 {
-		s.life.days = bucketconfig.Day(cfg.LifecycleDay)
-	}
-	s.outbox.wake = make(chan struct{}, 1)
-	s.outbox.mu.queues = map[queueID]*queueState{}
+
+	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.done.Go(func() { controlstore.Invalidate(ctx, s.kv, cfg.Logger, s.clearCaches, s.rowChanged) })
 	if cfg.Node != "" {
-		s.done.Go(func() { s.runLeases(background) })
+		s.done.Go(func() { s.Leases.Run(ctx) })
 	}
 	if cfg.Workers {
-		s.done.Go(func() { kv.Coordinate(background, s.kv, s.runOutbox) })
-		s.done.Go(func() { s.recountOutbox(background) })
-		s.done.Go(func() { kv.Coordinate(background, s.kv, s.runLifecycle) })
+		s.done.Go(func() { s.outboxWorker.Run(ctx) })
+		s.done.Go(func() { s.Lifecycle.Run(ctx) })
 	}
 	return s, nil
+}
+
+// connectStorage creates the parts that requests and workers share. Each part uses only those that come before it.
+func (s *Service) connectStorage(cfg *Config, shards *rows.ShardMap) {
+	s.Leases = bloblease.New(bloblease.Config{
+		Store: s.kv, Node: cfg.Node, Grace: cfg.Grace, Logger: cfg.Logger, Controllers: cfg.Controllers,
+	})
+	s.outbox = outbox.New(s.kv)
+	s.catalog = &catalog{kv: s.kv, shards: shards, region: cfg.Region}
+	s.index = &index{kv: s.kv, catalog: s.catalog}
+	s.access = &authorizer{iam: cfg.IAM, catalog: s.catalog, index: s.index, dialect: s.dialect}
+	s.keyring = &keyring{kms: cfg.Keys, iam: cfg.IAM, defaultEncryption: cfg.DefaultEncryption, dialect: s.dialect}
+	s.bodies = &bodyStore{
+		kv: s.kv, blobs: cfg.Blobs, leases: s.Leases, log: cfg.Logger,
+		inlineLimit: cfg.InlineLimit, blobSize: cfg.BlobSize, maxUploads: cfg.MaxUploads,
+	}
+	s.Quotas = &QuotaService{kv: s.kv, catalog: s.catalog, access: s.access}
+	s.Quotas.accounts.changed() // the quotas have not been read yet
+	s.reader = &reader{
+		catalog: s.catalog, index: s.index, access: s.access, keyring: s.keyring, bodies: s.bodies, dialect: s.dialect,
+	}
+	s.writer = &writer{
+		kv: s.kv, catalog: s.catalog, index: s.index, access: s.access, keyring: s.keyring, bodies: s.bodies,
+		quotas: s.Quotas, leases: s.Leases, outbox: s.outbox,
+		dialect: s.dialect, grace: cfg.Grace, minPartSize: cfg.MinPartSize,
+	}
+}
+
+// connectWorkers creates the background workers. It returns the replication worker, which also checks configurations.
+func (s *Service) connectWorkers(cfg *Config, shards *rows.ShardMap) *replication.Worker {
+	s.Collector = collector.New(s.kv, shards, s.Leases, cfg.Grace)
+	s.lifecycleStore = &lifecycleStore{kv: s.kv, catalog: s.catalog, writer: s.writer, outbox: s.outbox}
+	s.Lifecycle = lifecycle.New(lifecycle.Config{
+		Store: s.kv, Objects: s.lifecycleStore, Day: s.day, Logger: cfg.Logger, Controllers: cfg.Controllers,
+	})
+	s.notifier = notify.New(&notifyStore{s.catalog}, cfg.Publisher, cfg.Logger)
+	replicas := &replicaStore{
+		kv: s.kv, catalog: s.catalog, index: s.index, access: s.access, keyring: s.keyring, bodies: s.bodies,
+		reader: s.reader, writer: s.writer,
+	}
+	replicator := replication.New(replication.Config{
+		Objects: replicas, IAM: cfg.IAM, Remote: cfg.Replicator, Logger: cfg.Logger,
+	})
+	s.outboxWorker = outbox.NewWorker(s.outbox, outbox.WorkerConfig{
+		Handlers: map[outbox.Kind]outbox.Handler{outbox.Notify: s.notifier, outbox.Replicate: replicator},
+		Logger:   cfg.Logger, Controllers: cfg.Controllers,
+	})
+	return replicator
+}
+
+// connectRequests creates the services for the requests that Service does not implement itself.
+func (s *Service) connectRequests(cfg *Config, shards *rows.ShardMap, replicator *replication.Worker) {
+	s.Buckets = &BucketService{
+		kv: s.kv, shards: shards, catalog: s.catalog, access: s.access, iam: cfg.IAM, leases: s.Leases,
+		log: cfg.Logger, dialect: s.dialect, region: cfg.Region, grace: cfg.Grace,
+		maxBuckets: cfg.MaxBuckets, ownership: cfg.Ownership, blockPublic: cfg.BlockPublic,
+	}
+	s.Configs = &ConfigService{
+		kv: s.kv, catalog: s.catalog, access: s.access, iam: cfg.IAM, kms: cfg.Keys,
+		notifier: s.notifier, replication: replicator,
+		dialect: s.dialect, defaultEncryption: cfg.DefaultEncryption, minimumTransition: cfg.MinimumTransition,
+	}
+	s.Uploads = &UploadService{
+		kv: s.kv, catalog: s.catalog, index: s.index, access: s.access, keyring: s.keyring, bodies: s.bodies,
+		reader: s.reader, writer: s.writer, quotas: s.Quotas, leases: s.Leases, dialect: s.dialect,
+	}
+	s.Annotations = &AnnotationService{
+		index: s.index, access: s.access, keyring: s.keyring, bodies: s.bodies, writer: s.writer,
+	}
 }
 
 // Close stops the background work and waits for it. All requests must have ended.
@@ -97,21 +171,35 @@ func (s *Service) Close() error {
 	return nil
 }
 
-// Leases returns the number of leases that requests on this node hold.
-func (s *Service) Leases() int { return len(s.leases.all()) }
+// clearCaches discards everything that was cached from the control shard.
+func (s *Service) clearCaches() {
+	s.catalog.cache.clear()
+	s.Quotas.accounts.changed()
+}
 
-// now returns the time for version IDs and modification times.
-func (s *Service) now() time.Time { return time.Now() }
-
-// stripes is a fixed set of locks. The hash of a name selects one of them.
-type stripes [64]sync.Mutex
-
-func (l *stripes) of(bucket rows.BucketID, key string) *sync.Mutex {
-	h := uint64(bucket) ^ 0xcbf29ce484222325
-	for i := range len(key) {
-		h = (h ^ uint64(key[i])) * 0x100000001b3
+// rowChanged discards what was cached from a row of the control shard.
+func (s *Service) rowChanged(row []byte) {
+	if bytes.HasPrefix(row, []byte(rows.CtlQuota)) {
+		s.Quotas.accounts.changed()
+	} else {
+		s.catalog.rowChanged(row)
 	}
-	return &l[(h^h>>32)%uint64(len(l))]
+}
+
+// Background has figures about background work.
+type Background struct {
+	Waiting   int64 // notifications and replicas in the outbox
+	GivenUp   int64 // notifications that were discarded
+	Failures  int64 // failed attempts to notify or to replicate
+	Lifecycle lifecycle.Result
+}
+
+// Background returns figures for metrics. Except for Waiting they are totals since the start.
+func (s *Service) Background() Background {
+	return Background{
+		Waiting: s.outbox.Waiting(), GivenUp: s.outbox.Discarded() + s.notifier.Expired(),
+		Failures: s.outboxWorker.Failures(), Lifecycle: s.Lifecycle.Totals(),
+	}
 }
 
 // loadShardMap reads the shard map. If the store is new, it creates one.

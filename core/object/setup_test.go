@@ -177,7 +177,7 @@ func (w *world) collect(grace time.Duration) (left int) {
 	w.t.Helper()
 	cfg := repair.DefaultConfig()
 	cfg.OrphanGrace = grace
-	r, err := repair.New(cfg, w.pool, w.Service, w.Service)
+	r, err := repair.New(cfg, w.pool, w.Collector, w.Collector)
 	must(w.t, err)
 	defer r.Stop()
 	_, err = r.CollectOnce(ctx, time.Now().Add(time.Hour))
@@ -208,7 +208,7 @@ func wantErr(t testing.TB, err error, k errs.Kind, r errs.Reason) {
 
 func (w *world) bucket(name string) {
 	w.t.Helper()
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: name})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: name})
 	must(w.t, err)
 }
 

@@ -15,13 +15,13 @@ func (s *Service) Tagging(ctx context.Context, who iam.Principal, bucket, key, v
 }
 
 func (s *Service) tagging(ctx context.Context, who *iam.Principal, bucket, key, version string) ([]tagging.Tag, string, error) {
-	b, f, err := s.authorizeObject(ctx, who, bucket, accessRequest{
+	b, f, err := s.access.authorizeObject(ctx, who, bucket, accessRequest{
 		action: byVersion(version, actGetObjectTagging, actGetVersionTagging), key: key, version: version,
 	}, nil)
 	if err != nil {
 		return nil, "", err
 	}
-	return toTags(f.Detail.Tags), f.versionID(b.Versioning), nil
+	return tagging.FromPairs(f.Detail.Tags), f.versionID(b.Versioning), nil
 }
 
 // PutTagging replaces the tags of an object and returns the version they belong to.
@@ -47,20 +47,20 @@ func byVersion(version, current, noncurrent string) string {
 
 // setTags replaces the tags of a version. The version ID and the modification time do not change.
 func (s *Service) setTags(ctx context.Context, who *iam.Principal, action, bucket, key, version string, tags []tagging.Tag) (string, error) {
-	b, err := s.authorizeBucketFor(ctx, who, bucket, accessRequest{action: action, key: key, version: version, context: requestTags(tags)})
+	b, err := s.access.authorizeBucketFor(ctx, who, bucket, accessRequest{action: action, key: key, version: version, context: requestTags(tags)})
 	if err != nil {
 		return "", err
 	}
 	if err := checkKey(key); err != nil {
 		return "", err
 	}
-	if err := s.checkTags(tags, tagging.MaxOfObject); err != nil {
+	if err := checkTags(s.dialect, tags, tagging.MaxOfObject); err != nil {
 		return "", err
 	}
 	outer := ""
-	err = s.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
+	err = s.writer.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
 		outer = f.versionID(tx.b.Versioning)
-		f.Detail.Tags = fromTags(tags)
+		f.Detail.Tags = tagging.Pairs(tags)
 		why := eventCause{bucketconfig.EventTagged, who}
 		if tags == nil {
 			why.event = bucketconfig.EventUntagged

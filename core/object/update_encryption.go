@@ -31,20 +31,20 @@ func (s *Service) UpdateEncryption(ctx context.Context, who iam.Principal, in *U
 
 func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *UpdateEncryptionInput) error {
 	keys := map[string][]string{"s3:x-amz-server-side-encryption": {"aws:kms"}, "s3:x-amz-server-side-encryption-aws-kms-key-id": {in.KeyARN}}
-	b, err := s.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: actUpdateEncryption, key: in.Key, version: in.VersionID, context: keys})
+	b, err := s.access.authorizeBucketFor(ctx, who, in.Bucket, accessRequest{action: actUpdateEncryption, key: in.Key, version: in.VersionID, context: keys})
 	if err != nil {
 		return err
 	}
 	if err := checkKey(in.Key); err != nil {
 		return err
 	}
-	if _, err := s.findObject(ctx, b, in.Key, in.VersionID); err != nil {
-		return s.hideNotFound(ctx, who, b, in.Key, err)
+	if _, err := s.index.findObject(ctx, b, in.Key, in.VersionID); err != nil {
+		return s.access.hideNotFound(ctx, who, b, in.Key, err)
 	}
-	if s.cfg.Keys == nil {
+	if s.kms == nil {
 		return errs.New(errs.NotImplemented, "", "There is no key service")
 	}
-	k, err := s.cfg.Keys.Resolve(ctx, b.Owner.AccountID, in.KeyARN)
+	k, err := s.kms.Resolve(ctx, b.Owner.AccountID, in.KeyARN)
 	absentElsewhere := errs.ReasonOf(err) == kms.NotFound && kms.Foreign(b.Owner.AccountID, in.KeyARN) // refused like a key that exists
 	if err != nil && !absentElsewhere {
 		return err
@@ -55,30 +55,30 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 	}
 	of := objectName{b.Name, in.Key}
 	for _, action := range [...]string{actEncrypt, actGenerateDataKey, actReEncryptTo} {
-		if err := s.allowKey(ctx, who, action, k, of.encryptionContext("", in.BucketKey)); err != nil {
+		if err := s.keyring.allowKey(ctx, who, action, k, of.encryptionContext("", in.BucketKey)); err != nil {
 			return err
 		}
 	}
-	return s.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
+	return s.writer.updateMetadata(ctx, who, b, in.Key, in.VersionID, func(tx *keyTx, f found) error {
 		d := &f.Detail
 		if err := tx.mayUpdateEncryption(d); err != nil {
 			return err
 		}
 		if EncryptionMethod(d.Enc) == EncryptKMS {
-			old, err := s.cfg.Keys.Resolve(ctx, who.AccountID, d.EncID)
+			old, err := s.kms.Resolve(ctx, who.AccountID, d.EncID)
 			if err != nil {
 				return err
 			}
-			if err := s.allowKey(ctx, who, actReEncryptFrom, old, of.encryptionContext(d.EncContext, d.EncBucketKey)); err != nil {
+			if err := s.keyring.allowKey(ctx, who, actReEncryptFrom, old, of.encryptionContext(d.EncContext, d.EncBucketKey)); err != nil {
 				return err
 			}
 		}
-		data, err := s.dataKey(ctx, who, of, d, nil)
+		data, err := s.keyring.dataKey(ctx, who, of, d, nil)
 		if err != nil {
 			return err
 		}
 		d.Enc, d.EncID, d.EncBucketKey = uint8(EncryptKMS), k.ARN, in.BucketKey
-		d.EncKey, err = s.cfg.Keys.Seal(ctx, k.ID, &data, keyContext(EncryptKMS, d.EncContext))
+		d.EncKey, err = s.kms.Seal(ctx, k.ID, &data, keyContext(EncryptKMS, d.EncContext))
 		return err
 	})
 }

@@ -21,7 +21,7 @@ import (
 func TestUpdateEncryption(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWorld(t, fs, smallBlobs)
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
 	must(t, err)
 	key, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID})
 	must(t, err)
@@ -44,11 +44,11 @@ func TestUpdateEncryption(t *testing.T) {
 	}
 	older := put("older", 3000, methods["SSE-KMS"])
 	put("older", 10, methods["SSE-S3"])
-	u, err := w.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "parts", Encryption: methods["SSE-S3"]})
+	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "parts", Encryption: methods["SSE-S3"]})
 	must(t, err)
-	part, err := w.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader(body(7, 4000)), Size: 4000})
+	part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader(body(7, 4000)), Size: 4000})
 	must(t, err)
-	made["parts"], err = w.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+	made["parts"], err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
 	must(t, err)
 	data := map[string][]byte{"parts": body(7, 4000)}
 	for name, n := range sizes {
@@ -116,7 +116,7 @@ func (o onlyKey) Authorize(ctx context.Context, r iam.Request) error {
 func TestPoliciesSeeTheNewKey(t *testing.T) {
 	var allowed string
 	w := newWorld(t, func(c *object.Config) { c.IAM = onlyKey{c.IAM.(*rules), &allowed} })
-	_, err := w.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
+	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
 	must(t, err)
 	_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(nil), Encryption: methods["SSE-S3"]})
 	must(t, err)

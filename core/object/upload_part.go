@@ -15,7 +15,7 @@ import (
 )
 
 // UploadPart stores a part. It replaces an existing part with the same number.
-func (s *Service) UploadPart(ctx context.Context, who iam.Principal, in *PartInput) (*PutResult, error) {
+func (s *UploadService) UploadPart(ctx context.Context, who iam.Principal, in *PartInput) (*PutResult, error) {
 	res, err := s.uploadPart(ctx, &who, in)
 	if err != nil {
 		return nil, failed("object.UploadPart", in.Key, err)
@@ -23,8 +23,8 @@ func (s *Service) UploadPart(ctx context.Context, who iam.Principal, in *PartInp
 	return res, nil
 }
 
-func (s *Service) uploadPart(ctx context.Context, who *iam.Principal, in *PartInput) (*PutResult, error) {
-	b, err := s.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
+func (s *UploadService) uploadPart(ctx context.Context, who *iam.Principal, in *PartInput) (*PutResult, error) {
+	b, err := s.access.authorizeBucket(ctx, who, actPutObject, in.Bucket, in.Key)
 	if err != nil {
 		return nil, err
 	}
@@ -37,7 +37,7 @@ func (s *Service) uploadPart(ctx context.Context, who *iam.Principal, in *PartIn
 	if in.Size > MaxPutSize {
 		return nil, tooLarge(MaxPutSize)
 	}
-	u, err := s.uploadFor(ctx, who, actPutObject, b, in.Key, in.UploadID)
+	u, err := s.access.uploadFor(ctx, who, actPutObject, b, in.Key, in.UploadID)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (s *Service) uploadPart(ctx context.Context, who *iam.Principal, in *PartIn
 			}
 		}
 	}
-	key, err := s.uploadKey(ctx, who, objectName{b.Name, in.Key}, u, in.Customer)
+	key, err := s.keyring.uploadKey(ctx, who, objectName{b.Name, in.Key}, u, in.Customer)
 	if err != nil {
 		return nil, err
 	}
@@ -70,14 +70,14 @@ func (s *Service) uploadPart(ctx context.Context, who *iam.Principal, in *PartIn
 }
 
 // UploadKey decrypts the data key of an upload; nil if the upload is not encrypted.
-func (s *Service) uploadKey(ctx context.Context, who *iam.Principal, of objectName, u *upload, customer *CustomerKey) (*kms.DataKey, error) {
+func (kr *keyring) uploadKey(ctx context.Context, who *iam.Principal, of objectName, u *upload, customer *CustomerKey) (*kms.DataKey, error) {
 	if err := u.admitCustomer(customer); err != nil {
 		return nil, err
 	}
 	if u.Detail.Enc == 0 {
 		return nil, nil
 	}
-	k, err := s.dataKey(ctx, who, of, &u.Detail, customer)
+	k, err := kr.dataKey(ctx, who, of, &u.Detail, customer)
 	return &k, err
 }
 
@@ -111,17 +111,17 @@ func checkPartNumber(n int) error {
 
 // storePart stores a body as a part, and encrypts it if sealKey is not nil. Its commit is conditioned on the upload, and
 // changes the upload's epoch. A concurrent CompleteUpload is conditioned on the epoch, and so notices the new part.
-func (s *Service) storePart(ctx context.Context, b *bucket, key string, u *upload, number int, src *bodySource, sealKey *kms.DataKey) (*PutResult, error) {
-	p := rows.UploadedPart{WriteID: rows.NewVersionID(s.now(), rows.VersionID{})}
+func (s *UploadService) storePart(ctx context.Context, b *bucket, key string, u *upload, number int, src *bodySource, sealKey *kms.DataKey) (*PutResult, error) {
+	p := rows.UploadedPart{WriteID: rows.NewVersionID(time.Now(), rows.VersionID{})}
 	if sealKey != nil {
 		src.cipher = newBodyCipher(sealKey, p.WriteID, encryptionLayers(&u.Detail))
 	}
 	note := rows.BackRef{Bucket: b.ID, Key: key, WriteID: p.WriteID, Upload: u.id, Number: number}
 	pl := blobPlacer{bucket: b.ID, key: key, id: p.WriteID, owner: note.Encode()}
-	s.leases.acquire(writeLease(p.WriteID))
-	defer s.leases.release(writeLease(p.WriteID))
+	s.leases.AcquireWrite(p.WriteID)
+	defer s.leases.ReleaseWrite(p.WriteID)
 	src.compute = []checksum.Algorithm{u.algorithm()}
-	in, err := s.ingest(ctx, src, &pl)
+	in, err := s.bodies.ingest(ctx, src, &pl)
 	if err != nil {
 		return nil, err
 	}
@@ -130,14 +130,14 @@ func (s *Service) storePart(ctx context.Context, b *bucket, key string, u *uploa
 		maskETag(EncryptionMethod(u.Detail.Enc), sealKey, &p.MD5)
 		p.Layers, p.Salt = encryptionLayers(&u.Detail), p.WriteID
 	}
-	p.Modified = s.now().UnixMilli()
+	p.Modified = time.Now().UnixMilli()
 	data := p.Encode()
 	row := rows.PartKey(b.ID, key, u.id, number)
 	done := settled
-	err = s.commitIn(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitIn(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
 		done(false) // for the previous attempt, which failed
 		done = settled
-		if _, err := s.findUpload(ctx, b, key, u.id.String()); err != nil {
+		if _, err := s.index.findUpload(ctx, b, key, u.id.String()); err != nil {
 			return err
 		}
 		grown := p.Size
@@ -151,14 +151,14 @@ func (s *Service) storePart(ctx context.Context, b *bucket, key string, u *uploa
 				return err
 			}
 			grown -= old.Size
-			s.enqueuePartGC(batch, &old)
+			s.writer.enqueuePartGC(batch, &old)
 		}
 		batch.IfExists(rows.UploadKey(b.ID, key, u.id))
 		batch.IfRevision(row, v.Revision)
 		batch.Put(row, data)
 		batch.Put(rows.EpochKey(b.ID, key, u.id), p.WriteID[:])
 		batch.Add(rows.CounterKey(b.ID, rows.CntUploadBytes), grown)
-		reserved, err := s.within(ctx, b, batch, growth{parts: grown})
+		reserved, err := s.quotas.within(ctx, b, batch, growth{parts: grown})
 		if err == nil {
 			done = reserved
 		}
@@ -166,7 +166,7 @@ func (s *Service) storePart(ctx context.Context, b *bucket, key string, u *uploa
 	})
 	done(err == nil || !outcomeKnown(err))
 	if err != nil {
-		s.dropUnlessCommitted(ctx, err, in.pieces)
+		s.bodies.dropUnlessCommitted(ctx, err, in.pieces)
 		return nil, err
 	}
 	out := toPart(&p)
@@ -174,44 +174,26 @@ func (s *Service) storePart(ctx context.Context, b *bucket, key string, u *uploa
 		Encryption: encryptionOf(&u.Detail, nil)}, nil
 }
 
-// enqueuePartGC enqueues the blobs of a part for the collector.
-func (s *Service) enqueuePartGC(batch *kv.Batch, p *rows.UploadedPart) {
-	if len(p.Pieces) > 0 {
-		g := rows.Garbage{Kind: rows.GarbageRefs, Refs: p.Pieces}
-		batch.Put(rows.GarbageKey(s.now().Add(s.cfg.Grace), p.WriteID), g.Encode())
-	}
-}
-
 // AbortUpload aborts an upload and deletes its parts.
-func (s *Service) AbortUpload(ctx context.Context, who iam.Principal, bucket, key, uploadID string) error {
+func (s *UploadService) AbortUpload(ctx context.Context, who iam.Principal, bucket, key, uploadID string) error {
 	return s.AbortUploadOf(ctx, who, bucket, key, uploadID, time.Time{})
 }
 
 // AbortUploadOf is like AbortUpload. But unless initiated is zero, the upload must have been created in that second.
-func (s *Service) AbortUploadOf(ctx context.Context, who iam.Principal, bucket, key, uploadID string, initiated time.Time) error {
+func (s *UploadService) AbortUploadOf(ctx context.Context, who iam.Principal, bucket, key, uploadID string, initiated time.Time) error {
 	return failed("object.AbortUpload", key, s.abortUpload(ctx, &who, bucket, key, uploadID, initiated))
 }
 
-func (s *Service) abortUpload(ctx context.Context, who *iam.Principal, bucketName, key, uploadID string, initiated time.Time) error {
-	b, err := s.authorizeBucket(ctx, who, actAbortUpload, bucketName, key)
+func (s *UploadService) abortUpload(ctx context.Context, who *iam.Principal, bucketName, key, uploadID string, initiated time.Time) error {
+	b, err := s.access.authorizeBucket(ctx, who, actAbortUpload, bucketName, key)
 	if err != nil {
 		return err
 	}
 	if err := checkKey(key); err != nil {
 		return err
 	}
-	if _, err := s.uploadFor(ctx, who, actAbortUpload, b, key, uploadID); err != nil {
+	if _, err := s.access.uploadFor(ctx, who, actAbortUpload, b, key, uploadID); err != nil {
 		return err
 	}
-	return s.dropUpload(ctx, b, key, uploadID, initiated)
-}
-
-// endUpload deletes the rows of an upload. bytes is the total size of its parts.
-func (s *Service) endUpload(batch *kv.Batch, b *bucket, key string, u *upload, bytes int64) {
-	batch.IfRevision(rows.UploadKey(b.ID, key, u.id), u.revision)
-	batch.Delete(rows.UploadKey(b.ID, key, u.id))
-	batch.Delete(rows.EpochKey(b.ID, key, u.id))
-	batch.DeleteRange(rows.PartKey(b.ID, key, u.id, 0), partsEnd(b.ID, key, u.id))
-	batch.Add(rows.CounterKey(b.ID, rows.CntUploads), -1)
-	batch.Add(rows.CounterKey(b.ID, rows.CntUploadBytes), -bytes)
+	return s.writer.dropUpload(ctx, b, key, uploadID, initiated)
 }

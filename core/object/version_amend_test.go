@@ -31,7 +31,7 @@ func TestAmendAgainstDelete(t *testing.T) {
 	}
 	page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "lck", MaxKeys: 1000})
 	must(t, err)
-	if u, err := w.UsageOf(ctx, alice, "lck"); err != nil || u.Versions != int64(len(page.Entries)) {
+	if u, err := w.Quotas.UsageOf(ctx, alice, "lck"); err != nil || u.Versions != int64(len(page.Entries)) {
 		t.Errorf("%+v %v, %d listed", u, err, len(page.Entries))
 	}
 }
@@ -41,7 +41,7 @@ func TestAmendAgainstDelete(t *testing.T) {
 func TestDeleteVersionsTogether(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	for i := range 300 {
 		ids := []string{w.put("bkt", "key", []byte("a")).VersionID, w.put("bkt", "key", []byte("b")).VersionID}
 		res, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key"})
@@ -68,7 +68,7 @@ func TestListVersionsBehindDeleted(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "a", []byte("null"))
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	for range 3 {
 		w.put("bkt", "a", []byte("x"))
 		time.Sleep(time.Millisecond)
@@ -89,7 +89,7 @@ func TestListVersionsBehindDeleted(t *testing.T) {
 		}
 		in.KeyMarker, in.VersionIDMarker = page.NextKey, page.NextVersionID
 	}
-	if u, err := w.UsageOf(ctx, alice, "bkt"); seen != 5 || err != nil || u != (object.Usage{}) {
+	if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); seen != 5 || err != nil || u != (object.Usage{}) {
 		t.Errorf("%d seen, %+v left, %v", seen, u, err)
 	}
 	for _, in := range []*object.ListVersionsInput{
@@ -109,7 +109,7 @@ func TestListVersionsBehindDeleted(t *testing.T) {
 func BenchmarkListVersions(b *testing.B) {
 	w := newWorld(b)
 	w.bucket("bkt")
-	must(b, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(b, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	const keys, each = 2000, 5
 	for range each {
 		for i := range keys {

@@ -10,10 +10,10 @@ import (
 )
 
 // BucketVersioning returns a bucket's versioning state.
-func (s *Service) BucketVersioning(ctx context.Context, who iam.Principal, bucket string) (Versioning, error) {
-	b, err := s.authorizeBucket(ctx, &who, actGetVersioning, bucket, "")
+func (s *ConfigService) BucketVersioning(ctx context.Context, who iam.Principal, bucket string) (Versioning, error) {
+	b, err := s.access.authorizeBucket(ctx, &who, actGetVersioning, bucket, "")
 	if err == nil {
-		b, err = s.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
+		b, err = s.catalog.readBucketState(ctx, b.Bucket, b.settings) // the cache may not have the latest change of another node yet
 	}
 	if err != nil {
 		return VersioningOff, failed("object.BucketVersioning", bucket, err)
@@ -23,12 +23,12 @@ func (s *Service) BucketVersioning(ctx context.Context, who iam.Principal, bucke
 
 // SetVersioning enables or suspends versioning. The state is in the row that all writes are conditioned on, so it applies to
 // every write that commits after this.
-func (s *Service) SetVersioning(ctx context.Context, who iam.Principal, bucket string, v Versioning) error {
+func (s *ConfigService) SetVersioning(ctx context.Context, who iam.Principal, bucket string, v Versioning) error {
 	return failed("object.SetVersioning", bucket, s.setVersioning(ctx, &who, bucket, v))
 }
 
-func (s *Service) setVersioning(ctx context.Context, who *iam.Principal, name string, v Versioning) error {
-	b, err := s.authorizeBucketConfig(ctx, who, actPutVersioning, name)
+func (s *ConfigService) setVersioning(ctx context.Context, who *iam.Principal, name string, v Versioning) error {
+	b, err := s.access.authorizeBucketConfig(ctx, who, actPutVersioning, name)
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (s *Service) setVersioning(ctx context.Context, who *iam.Principal, name st
 		return errs.New(errs.Conflict, InvalidBucketState, "A replication configuration is present on this bucket, so you cannot change "+
 			"the versioning state. To change the versioning state, first delete the replication configuration.").On(name)
 	}
-	err = s.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		if b.Lock.Enabled && v != VersioningEnabled {
 			return errs.New(errs.Conflict, InvalidBucketState,
 				"An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.").On(name)
@@ -50,6 +50,6 @@ func (s *Service) setVersioning(ctx context.Context, who *iam.Principal, name st
 		batch.Put(b.stateRow, rows.Encode(p))
 		return nil
 	})
-	s.buckets.drop(name)
+	s.catalog.cache.drop(name)
 	return err
 }

@@ -2,8 +2,6 @@ package object
 
 import (
 	"bytes"
-	"context"
-	"errors"
 
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/rows"
@@ -102,7 +100,7 @@ func (tx *keyTx) deleteOldNullVersion(id rows.VersionID, who *iam.Principal, act
 		return nil
 	}
 	row := rows.VersionKey(tx.b.ID, tx.key, id)
-	r, _, rev, err := tx.s.readVersion(tx.ctx, tx.b, tx.key, row)
+	r, _, rev, err := tx.writer.index.readVersion(tx.ctx, tx.b, tx.key, row)
 	if err != nil {
 		return err
 	}
@@ -143,7 +141,7 @@ func (tx *keyTx) remove() error {
 // removeNoncurrent permanently deletes a noncurrent version. found is false if it does not exist.
 func (tx *keyTx) removeNoncurrent(id rows.VersionID, check func(r *record) error) (r *record, found bool, err error) {
 	row := rows.VersionKey(tx.b.ID, tx.key, id)
-	r, _, rev, err := tx.s.readVersion(tx.ctx, tx.b, tx.key, row)
+	r, _, rev, err := tx.writer.index.readVersion(tx.ctx, tx.b, tx.key, row)
 	if err != nil || r == nil {
 		return nil, false, err
 	}
@@ -161,13 +159,13 @@ func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 	if tx.b.Versioning == VersioningOff {
 		return nil, nil, 0, nil
 	}
-	view, err := tx.s.kv.View(tx.ctx, tx.shard())
+	view, err := tx.writer.kv.View(tx.ctx, tx.shard())
 	if err != nil {
 		return nil, nil, 0, err
 	}
 	defer view.Close()
 	lower := rows.KeyPrefix(rows.FamVersion, tx.b.ID, tx.key, 0)
-	it := view.Scan(kv.ScanOptions{Lower: lower, Upper: append(bytes.Clone(lower), endOfVersions...)})
+	it := view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamVersion, tx.b.ID, tx.key)})
 	var r *record
 	var row []byte
 	var rev kv.Index
@@ -183,9 +181,6 @@ func (tx *keyTx) latestNoncurrent() (*record, []byte, kv.Index, error) {
 	}
 	return r, row, rev, nil
 }
-
-// endOfVersions sorts after every version ID.
-var endOfVersions = bytes.Repeat([]byte{0xFF}, len(rows.VersionID{})+1)
 
 // releaseVersion deletes all rows of a version except its record, and updates the counters. The collector deletes the blobs
 // later, because requests may still be reading them. Every deletion of a version calls it, so it also checks Object Lock.
@@ -223,20 +218,5 @@ func (tx *keyTx) releaseVersion(r *record) error {
 // enqueueGC enqueues blobs that no record refers to any more for the collector. owner is the version or part that they were
 // written for.
 func (tx *keyTx) enqueueGC(owner rows.VersionID, g rows.Garbage) {
-	tx.batch.Put(rows.GarbageKey(tx.now.Add(tx.s.cfg.Grace), owner), g.Encode())
-}
-
-// readVersion reads the row of a noncurrent version. The record is nil if the row does not exist.
-func (s *Service) readVersion(ctx context.Context, b *bucket, key string, row []byte) (*record, []byte, kv.Index, error) {
-	v, err := s.kv.Get(ctx, b.shards.Of(key), row)
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, nil, 0, nil
-	} else if err != nil {
-		return nil, nil, 0, err
-	}
-	r := &record{}
-	if err := r.Decode(v.Data); err != nil {
-		return nil, nil, 0, err
-	}
-	return r, v.Data, v.Revision, nil
+	tx.batch.Put(rows.GarbageKey(tx.now.Add(tx.writer.grace), owner), g.Encode())
 }

@@ -13,13 +13,13 @@ func TestVersions(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "key", []byte("old"))
-	v, err := w.BucketVersioning(ctx, alice, "bkt")
+	v, err := w.Configs.BucketVersioning(ctx, alice, "bkt")
 	if err != nil || v != object.VersioningOff {
 		t.Errorf("%v %v", v, err)
 	}
-	wantErr(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningOff), errs.Invalid, object.InvalidArgument)
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
-	if v, err = w.BucketVersioning(ctx, alice, "bkt"); err != nil || v != object.VersioningEnabled {
+	wantErr(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningOff), errs.Invalid, object.InvalidArgument)
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	if v, err = w.Configs.BucketVersioning(ctx, alice, "bkt"); err != nil || v != object.VersioningEnabled {
 		t.Errorf("%v %v", v, err)
 	}
 	one := w.put("bkt", "key", []byte("one"))
@@ -87,7 +87,7 @@ func TestVersions(t *testing.T) {
 	w.wantBody("bkt", "key", two.VersionID, []byte("two"))
 
 	// With suspended versioning, a put replaces the null version, even if it is not the current one.
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
 	if res := w.put("bkt", "key", []byte("null2")); res.VersionID != "null" {
 		t.Errorf("%+v", res)
 	}
@@ -215,7 +215,7 @@ func TestCopy(t *testing.T) {
 func TestTimesGrow(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
-	must(t, w.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	last := ""
 	for range 200 {
 		res := w.put("bkt", "key", nil)

@@ -35,12 +35,20 @@ var layers = map[string][]string{
 	"core/iam":          {"core/errs", "core/iam/oidc", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
 	"core/network":      {"netfw/constraint", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "core/controlstore", "storage/kv"},
 	"core/kms":          {"core/errs", "core/iam", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
-	"core/object":       {"core/object/...", "core/errs", "core/checksum/...", "core/compat", "core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref", "storage/blobpool", "storage/keys", "storage/kv", "storage/repair"},
+	"core/object":       {"core/object/...", "core/controller", "core/errs", "core/checksum/...", "core/compat", "core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref", "storage/blobpool", "storage/keys", "storage/kv"},
 	"core/chunk":        {"core/errs", "storage/keys", "storage/kv"},
 	"core/schedule":     {},
 	"core/compute":      {"core/errs", "core/iam", "core/idempotency", "core/ids", "core/chunk", "core/kms", "core/network", "core/schedule", "core/tags", "storage/keys", "core/controlstore", "storage/kv"},
 
 	"core/launchtemplate": {"core/controlstore", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
+
+	// The workers of core/object. None of them imports core/object, which implements their interfaces.
+	"core/object/bloblease":   {"core/controller", "core/object/rows", "storage/keys", "storage/kv"},
+	"core/object/collector":   {"core/object/bloblease", "core/object/rows", "storage/blobref", "storage/keys", "storage/kv", "storage/repair"},
+	"core/object/lifecycle":   {"core/controller", "core/errs", "core/object/bucketconfig", "core/object/rows", "storage/keys", "storage/kv"},
+	"core/object/outbox":      {"core/controller", "core/object/rows", "storage/keys", "storage/kv"},
+	"core/object/notify":      {"core/errs", "core/object/bucketconfig", "core/object/outbox", "core/object/rows", "core/object/storageclass"},
+	"core/object/replication": {"core/errs", "core/iam", "core/object/bucketconfig", "core/object/outbox", "core/object/rows", "core/object/tagging"},
 
 	// The pure parts of core/object.
 	"core/object/bucketconfig": {"core/errs", "core/object/storageclass", "core/object/tagging"},

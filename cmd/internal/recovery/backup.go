@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
-	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/object/collector"
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -113,7 +113,7 @@ func missing(ctx context.Context, dir string, devices []blobpool.Device, w *back
 	}
 	defer func() { err = errors.Join(err, store.Close()) }()
 	more := 0
-	look := func(r object.Reference) error {
+	look := func(r collector.Reference) error {
 		for _, d := range devices {
 			b, err := d.Open(ctx, r.Ref)
 			if errors.Is(err, blob.ErrNotFound) {
@@ -141,7 +141,7 @@ func missing(ctx context.Context, dir string, devices []blobpool.Device, w *back
 		if err != nil {
 			return nil, err
 		}
-		if err := errors.Join(object.References(ctx, view, look), view.Close()); err != nil {
+		if err := errors.Join(collector.References(ctx, view, look), view.Close()); err != nil {
 			return nil, err
 		}
 	}

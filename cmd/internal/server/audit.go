@@ -74,7 +74,7 @@ func (s *Server) flushAudit(ctx context.Context) {
 func (s *Server) putAudit(ctx context.Context, key string, body []byte) error {
 	bucket, key, _ := strings.Cut(strings.TrimSuffix(s.cfg.AuditBucket, "/")+"/"+key, "/")
 	_, root := s.iam.Root()
-	owner, err := s.objects.Owner(ctx, bucket)
+	owner, err := s.objects.Buckets.Owner(ctx, bucket)
 	if err != nil {
 		return err
 	}

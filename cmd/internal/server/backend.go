@@ -109,7 +109,7 @@ func (b *backend) runTask(ctx context.Context, name string) (map[string]int64, e
 			"orphansChecked": o.Checked, "orphansRemoved": o.Removed, "orphansUnknown": o.Unknown,
 		}, err
 	case "lifecycle":
-		r, err := b.objects.LifecycleOnce(ctx)
+		r, err := b.objects.Lifecycle.RunOnce(ctx)
 		return map[string]int64{
 			"buckets": r.Buckets, "versions": r.Versions, "expired": r.Expired, "noncurrent": r.Noncurrent,
 			"transitioned": r.Transitioned, "aborted": r.Aborted, "kept": r.Kept,

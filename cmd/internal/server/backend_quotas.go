@@ -12,9 +12,9 @@ func (b *backend) SetQuota(ctx context.Context, q adminapi.Quota) (adminapi.Quot
 	limit := object.Quota{Objects: q.MaxObjects, Bytes: q.MaxBytes}
 	var err error
 	if q.Bucket != "" {
-		err = b.objects.SetBucketQuota(ctx, q.Bucket, limit)
+		err = b.objects.Quotas.SetBucketQuota(ctx, q.Bucket, limit)
 	} else if _, err = b.account(ctx, q.AccountID); err == nil {
-		err = b.objects.SetAccountQuota(ctx, q.AccountID, limit)
+		err = b.objects.Quotas.SetAccountQuota(ctx, q.AccountID, limit)
 	}
 	if err != nil {
 		return adminapi.Quota{}, err
@@ -27,16 +27,16 @@ func (b *backend) Quota(ctx context.Context, bucket, account string) (adminapi.Q
 	var u object.QuotaUse
 	var err error
 	if bucket != "" {
-		u, err = b.objects.BucketQuota(ctx, bucket)
+		u, err = b.objects.Quotas.BucketQuota(ctx, bucket)
 	} else if _, err = b.account(ctx, account); err == nil {
-		u, err = b.objects.AccountQuota(ctx, account)
+		u, err = b.objects.Quotas.AccountQuota(ctx, account)
 	}
 	return adminQuota(&u), err
 }
 
 // ListQuotas implements adminapi.QuotaBackend.
 func (b *backend) ListQuotas(ctx context.Context) ([]adminapi.Quota, error) {
-	all, err := b.objects.Quotas(ctx)
+	all, err := b.objects.Quotas.Quotas(ctx)
 	out := make([]adminapi.Quota, len(all))
 	for i := range all {
 		out[i] = adminQuota(&all[i])

@@ -134,7 +134,7 @@ func (s *Server) followRoster(ctx context.Context) error {
 			err = errors.Join(err, cerr)
 		}
 		if m.State == cluster.Removed {
-			err = errors.Join(err, s.objects.RevokeLeases(ctx, m.ID), s.compute.RemoveHost(ctx, m.ID))
+			err = errors.Join(err, s.objects.Leases.Revoke(ctx, m.ID), s.compute.RemoveHost(ctx, m.ID))
 		} else if m.State == cluster.Draining {
 			err = errors.Join(err, s.compute.DrainHost(ctx, m.ID, false))
 		}

@@ -249,11 +249,11 @@ func (s *Server) openRepair(context.Context) (err error) {
 	c := repair.DefaultConfig()
 	c.OrphanGrace = s.cfg.OrphanGrace
 	c.Logger = s.log.With("part", "repair")
-	var owners repair.Liveness = s.objects
+	var owners repair.Liveness = s.objects.Collector
 	if s.dir.KeepOrphans() {
 		owners = nil // without owners no blob is removed: the records that refer to them may be lost
 	}
-	if s.repairer, err = repair.New(c, s.manager.Pool(), s.objects, owners); err != nil {
+	if s.repairer, err = repair.New(c, s.manager.Pool(), s.objects.Collector, owners); err != nil {
 		return err
 	}
 	s.manager.Attach(s.repairer)

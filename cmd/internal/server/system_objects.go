@@ -37,7 +37,7 @@ func system() iam.Principal {
 
 // openSystemObjects opens the bucket. It makes the bucket on the first start.
 func openSystemObjects(ctx context.Context, objects *object.Service, alone bool) (*systemObjects, error) {
-	_, err := objects.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})
+	_, err := objects.Buckets.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})
 	if err != nil && errs.ReasonOf(err) != object.BucketOwned && alone { // a cluster has it from its first member
 		return nil, fmt.Errorf("bucket of machine images: %w", err)
 	}
@@ -48,7 +48,7 @@ func openSystemObjects(ctx context.Context, objects *object.Service, alone bool)
 // dropUploads aborts the uploads that a crash has interrupted. They are started again from the beginning.
 func (s *systemObjects) dropUploads(ctx context.Context, alone bool) error {
 	for {
-		page, err := s.objects.ListUploads(ctx, system(), &object.ListUploadsInput{Bucket: systemBucket, Max: 1000})
+		page, err := s.objects.Uploads.ListUploads(ctx, system(), &object.ListUploadsInput{Bucket: systemBucket, Max: 1000})
 		if err != nil {
 			return fmt.Errorf("uploads of machine images: %w", err)
 		}
@@ -56,7 +56,7 @@ func (s *systemObjects) dropUploads(ctx context.Context, alone bool) error {
 			if !alone && time.Since(u.Initiated) < 24*time.Hour {
 				continue // another member may be writing it
 			}
-			if err := s.objects.AbortUpload(ctx, system(), systemBucket, u.Key, u.UploadID); err != nil {
+			if err := s.objects.Uploads.AbortUpload(ctx, system(), systemBucket, u.Key, u.UploadID); err != nil {
 				return fmt.Errorf("upload of a machine image that was cut off: %w", err)
 			}
 		}
@@ -89,14 +89,14 @@ func (s *systemObjects) upload(ctx context.Context, who iam.Principal, to comput
 	for _, t := range tagged {
 		in.Tags = append(in.Tags, tagging.Tag(t))
 	}
-	up, err := s.objects.CreateUpload(ctx, who, in)
+	up, err := s.objects.Uploads.CreateUpload(ctx, who, in)
 	if err != nil {
 		return err
 	}
 	defer func() {
 		if err != nil {
 			// Abort the upload even if ctx is done. If that fails, the next start does it in the system's bucket.
-			err = errors.Join(err, s.objects.AbortUpload(context.WithoutCancel(ctx), who, bucket, key, up.UploadID))
+			err = errors.Join(err, s.objects.Uploads.AbortUpload(context.WithoutCancel(ctx), who, bucket, key, up.UploadID))
 		}
 	}()
 	part := max(minPart, (size+maxParts-1)/maxParts)
@@ -104,7 +104,7 @@ func (s *systemObjects) upload(ctx context.Context, who iam.Principal, to comput
 	for left := size; left > 0; {
 		n := min(part, left)
 		number := len(done.Parts) + 1
-		res, err := s.objects.UploadPart(ctx, who, &object.PartInput{
+		res, err := s.objects.Uploads.UploadPart(ctx, who, &object.PartInput{
 			Bucket: bucket, Key: key, UploadID: up.UploadID, PartNumber: number, Body: io.LimitReader(body, n), Size: n,
 		})
 		if err != nil {
@@ -113,7 +113,7 @@ func (s *systemObjects) upload(ctx context.Context, who iam.Principal, to comput
 		done.Parts = append(done.Parts, object.CompletePart{Number: number, ETag: res.ETag})
 		left -= n
 	}
-	_, err = s.objects.CompleteUpload(ctx, who, &done)
+	_, err = s.objects.Uploads.CompleteUpload(ctx, who, &done)
 	return err
 }
 

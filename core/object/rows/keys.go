@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"bytes"
 	"fmt"
 	"time"
 
@@ -158,3 +159,8 @@ type BucketID uint64
 
 // String returns the ID in hex.
 func (id BucketID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
+
+// KeyEnd returns a row key that sorts after all rows of a family that belong to one object key.
+func KeyEnd(fam byte, b BucketID, key string) []byte {
+	return append(KeyPrefix(fam, b, key, 0), bytes.Repeat([]byte{0xFF}, len(VersionID{})+1)...)
+}

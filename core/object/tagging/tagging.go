@@ -92,3 +92,27 @@ func utf16Len(s string) int {
 	}
 	return n
 }
+
+// Pairs returns the keys and values of tags, alternating, which is how records store them.
+func Pairs(tags []Tag) []string {
+	if len(tags) == 0 {
+		return nil
+	}
+	flat := make([]string, 0, 2*len(tags))
+	for _, t := range tags {
+		flat = append(flat, t.Key, t.Value)
+	}
+	return flat
+}
+
+// FromPairs is the inverse of Pairs.
+func FromPairs(flat []string) []Tag {
+	if len(flat) == 0 {
+		return nil
+	}
+	out := make([]Tag, 0, len(flat)/2)
+	for i := 0; i+1 < len(flat); i += 2 {
+		out = append(out, Tag{Key: flat[i], Value: flat[i+1]})
+	}
+	return out
+}

@@ -1,172 +1,46 @@
-package object
+package collector
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/repair"
 )
-
-// Service tells the collector which blobs it may delete (Due, Done) and which it must keep (Live).
-var (
-	_ repair.Source   = (*Service)(nil)
-	_ repair.Liveness = (*Service)(nil)
-)
-
-// Due returns at most max collector entries that are due at now and that no request is reading. The entries of
-// a shard are returned oldest first.
-func (s *Service) Due(ctx context.Context, now time.Time, max int) ([]repair.Entry, error) {
-	leases, err := s.loadLeases(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var entries []repair.Entry
-	for shard := kv.Control + 1; int(shard) < s.kv.Shards() && len(entries) < max; shard++ {
-		if entries, err = s.dueIn(ctx, shard, leases, now, max, entries); err != nil {
-			return nil, fmt.Errorf("object: collector entries of shard %d: %w", shard, err)
-		}
-	}
-	return entries, nil
-}
-
-func (s *Service) dueIn(ctx context.Context, shard kv.Shard, leases clusterLeases, now time.Time, max int, entries []repair.Entry) ([]repair.Entry, error) {
-	view, err := s.kv.View(ctx, shard)
-	if err != nil {
-		return nil, err
-	}
-	defer view.Close()
-	upper := keys.AppendUint64([]byte{rows.FamGarbage}, uint64(now.UnixMilli())+1)
-	it := view.Scan(kv.ScanOptions{Lower: []byte{rows.FamGarbage}, Upper: upper})
-	for ok := it.First(); ok && len(entries) < max && ctx.Err() == nil; ok = it.Next() {
-		var id rows.VersionID
-		copy(id[:], it.Key()[9:])
-		if leases.has(newLease(leaseVersion, id)) {
-			continue
-		}
-		e := repair.Entry{Key: append(binary.BigEndian.AppendUint16(nil, uint16(shard)), it.Key()...)}
-		if e.Refs, err = s.garbageBlobs(view, it.Value()); err != nil {
-			break
-		}
-		entries = append(entries, e)
-	}
-	if cerr := it.Close(); err == nil {
-		err = cerr
-	}
-	if err == nil {
-		err = ctx.Err()
-	}
-	return entries, err
-}
-
-// garbageBlobs returns the blobs of a collector entry.
-func (s *Service) garbageBlobs(view kv.View, value []byte) ([]blobref.Ref, error) {
-	g, err := rows.DecodeGarbage(value)
-	if err != nil || g.Kind == rows.GarbageRefs {
-		return g.Refs, err
-	}
-	var refs []blobref.Ref
-	m, err := rows.OpenManifest(func(chunk uint32) ([]byte, error) {
-		v, err := view.Get(rows.ChunkKey(g.Bucket, g.Key, g.ID, chunk))
-		return v.Data, err
-	})
-	if errors.Is(err, kv.ErrNotFound) {
-		return nil, nil // Done has removed the manifest already
-	} else if err != nil {
-		return nil, err
-	}
-	err = m.Each(0, func(_ int, _ int64, p *rows.Part) bool {
-		refs = append(refs, p.Pieces...)
-		return true
-	})
-	return refs, err
-}
-
-// Done removes entries whose blobs were deleted, together with the manifests that listed them.
-func (s *Service) Done(ctx context.Context, entries []repair.Entry) error {
-	const perCommit = 512
-	batches := make(map[kv.Shard]*kv.Batch)
-	for _, e := range entries {
-		if len(e.Key) < 2 {
-			return fmt.Errorf("object: collector entry %x is none of ours", e.Key)
-		}
-		shard, row := kv.Shard(binary.BigEndian.Uint16(e.Key)), e.Key[2:]
-		v, err := s.kv.Get(ctx, shard, row)
-		if errors.Is(err, kv.ErrNotFound) {
-			continue
-		} else if err != nil {
-			return err
-		}
-		g, err := rows.DecodeGarbage(v.Data)
-		if err != nil {
-			return err
-		}
-		b := batches[shard]
-		if b == nil {
-			b = &kv.Batch{}
-			batches[shard] = b
-		}
-		b.Delete(row)
-		if g.Kind == rows.GarbageManifest {
-			first := rows.ChunkKey(g.Bucket, g.Key, g.ID, 0)
-			b.DeleteRange(first, append(bytes.Clone(first[:len(first)-4]), endOfChunks...))
-		}
-		if len(b.Ops) >= perCommit {
-			if _, err := s.kv.Commit(ctx, shard, b); err != nil {
-				return err
-			}
-			delete(batches, shard)
-		}
-	}
-	for shard, b := range batches {
-		if _, err := s.kv.Commit(ctx, shard, b); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// endOfChunks sorts after every chunk number.
-var endOfChunks = []byte{0xFF, 0xFF, 0xFF, 0xFF}
 
 // Live reports whether a blob is in use: a version or a part refers to it, a request may be reading it, or a write under way
 // may still commit it. It reports false only if it found the blob unused before, at least a grace period ago.
-func (s *Service) Live(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error) {
+func (c *Collector) Live(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error) {
 	n, err := rows.DecodeBackRef(owner)
 	if err != nil {
 		return false, err
 	}
 	// Check this first: a write releases its lease only after its rows are committed.
-	leases, err := s.loadLeases(ctx)
-	if err != nil || leases.has(writeLease(n.WriteID)) || leases.has(keyLease(n.Bucket, n.Key)) {
+	leases, err := c.leases.Load(ctx)
+	if err != nil || leases.Writes(n.WriteID) || leases.ReadsKey(n.Bucket, n.Key) {
 		return true, err
 	}
-	view, err := s.kv.View(ctx, s.shards.Bucket(n.Bucket).Of(n.Key))
+	view, err := c.store.View(ctx, c.shards.Bucket(n.Bucket).Of(n.Key))
 	if err != nil {
 		return false, err
 	}
 	defer view.Close()
-	c := referenceSearch{view: view, BackRef: n, ref: ref}
+	search := referenceSearch{view: view, BackRef: n, ref: ref}
 	if n.Annotation {
-		if live, err := c.inAnnotation(); live || err != nil {
+		if live, err := search.inAnnotation(); live || err != nil {
 			return live, err
 		}
-		return !s.orphans.confirmed(ref.ID, s.now(), leases.asOf, s.cfg.Grace), nil
+		return !c.orphans.confirmed(ref.ID, time.Now(), leases.AsOf, c.grace), nil
 	}
-	for _, look := range [...]func() (bool, error){c.inCurrent, c.inParts, c.inItsVersion, c.inVersions, c.inRenamed} {
+	for _, look := range [...]func() (bool, error){search.inCurrent, search.inParts, search.inItsVersion, search.inVersions, search.inRenamed} {
 		if live, err := look(); live || err != nil {
 			return live, err
 		}
 	}
-	return !s.orphans.confirmed(ref.ID, s.now(), leases.asOf, s.cfg.Grace), nil
+	return !c.orphans.confirmed(ref.ID, time.Now(), leases.AsOf, c.grace), nil
 }
 
 // referenceSearch searches for the record that refers to a blob.
@@ -227,7 +101,7 @@ func (c *referenceSearch) inParts() (bool, error) {
 // inVersions checks all noncurrent versions. It is the last and slowest check.
 func (c *referenceSearch) inVersions() (live bool, err error) {
 	lower := rows.KeyPrefix(rows.FamVersion, c.Bucket, c.Key, 0)
-	it := c.view.Scan(kv.ScanOptions{Lower: lower, Upper: append(bytes.Clone(lower), endOfVersions...)})
+	it := c.view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamVersion, c.Bucket, c.Key)})
 	for ok := it.First(); ok && !live && err == nil; ok = it.Next() {
 		live, err = c.inRecord(it.Value())
 	}
@@ -249,7 +123,7 @@ func (c *referenceSearch) inRow(row []byte) (bool, error) {
 
 // inRecord reports whether the body of a version contains the blob.
 func (c *referenceSearch) inRecord(value []byte) (bool, error) {
-	var r record
+	var r rows.Version
 	if err := r.Decode(value); err != nil {
 		return false, err
 	}
@@ -310,15 +184,39 @@ func (s *orphanCandidates) confirmed(id blobref.ID, now, asOf time.Time, grace t
 	return true
 }
 
-// dropBlobs deletes the blobs of a body that will not be committed. If that fails, they are orphans, which the collector
-// deletes later.
-func (s *Service) dropBlobs(ctx context.Context, refs []blobref.Ref) {
-	if len(refs) == 0 {
-		return
+// inRenamed checks the objects that had the key of the blob when it was written and were renamed since.
+func (c *referenceSearch) inRenamed() (bool, error) {
+	id := c.Upload
+	if id.IsZero() {
+		id = c.WriteID
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-	defer cancel()
-	if err := s.blobs.Delete(ctx, refs...); err != nil {
-		s.log.Warn("removing the blobs of a failed upload", "blobs", len(refs), "err", err)
+	v, err := c.view.Get(rows.MovedKey(c.Bucket, c.Key, id))
+	if err == nil {
+		return c.at(string(v.Data)).inAny()
+	} else if !errors.Is(err, kv.ErrNotFound) {
+		return false, err
 	}
+	lower := rows.KeyPrefix(rows.FamMoved, c.Bucket, c.Key, 0)
+	it := c.view.Scan(kv.ScanOptions{Lower: lower, Upper: rows.KeyEnd(rows.FamMoved, c.Bucket, c.Key)})
+	live := false
+	err = nil
+	for ok := it.First(); ok && !live && err == nil; ok = it.Next() {
+		live, err = c.at(string(it.Value())).inAny()
+	}
+	return live, errors.Join(err, it.Close())
+}
+
+// at returns the same search for another key.
+func (c *referenceSearch) at(key string) *referenceSearch {
+	d := *c
+	d.Key = key
+	return &d
+}
+
+func (c *referenceSearch) inAny() (bool, error) {
+	live, err := c.inCurrent()
+	if !live && err == nil {
+		live, err = c.inVersions()
+	}
+	return live, err
 }

@@ -1,4 +1,4 @@
-package object
+package collector
 
 import (
 	"context"
@@ -62,7 +62,7 @@ func (w *references) bucketState(key, value []byte) error {
 	_ = d.Byte()
 	id := rows.BucketID(d.Uint64())
 	if err := d.Err(); err != nil {
-		return fmt.Errorf("object: row of a bucket: %w", err)
+		return fmt.Errorf("collector: row of a bucket: %w", err)
 	}
 	var p rows.BucketState
 	if err := rows.Decode(value, &p); err != nil {
@@ -101,7 +101,7 @@ func (w *references) part(row, value []byte) error {
 
 // record reports the blobs of a version.
 func (w *references) record(bucket rows.BucketID, key string, value []byte) error {
-	var r record
+	var r rows.Version
 	if err := r.Decode(value); err != nil {
 		return err
 	}
@@ -117,14 +117,14 @@ func (w *references) record(bucket rows.BucketID, key string, value []byte) erro
 		return v.Data, err
 	})
 	if err != nil {
-		return fmt.Errorf("object: manifest of %s/%s: %w", w.names[bucket], key, err)
+		return fmt.Errorf("collector: manifest of %s/%s: %w", w.names[bucket], key, err)
 	}
-	var told error
+	var visitErr error
 	err = m.Each(0, func(_ int, _ int64, p *rows.Part) bool {
-		told = w.visit(bucket, key, p.Pieces)
-		return told == nil
+		visitErr = w.visit(bucket, key, p.Pieces)
+		return visitErr == nil
 	})
-	return errors.Join(err, told)
+	return errors.Join(err, visitErr)
 }
 
 func (w *references) visit(bucket rows.BucketID, key string, refs []blobref.Ref) error {

@@ -1,4 +1,4 @@
-package object
+package replication
 
 import (
 	"context"
@@ -8,7 +8,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
-	"github.com/aureole-cloud/aureole/core/object/rows"
 )
 
 // A replication configuration acts with the permissions of its role, as they are when a version is replicated. Those of
@@ -18,20 +17,20 @@ import (
 const replicationService = "s3.amazonaws.com"
 
 // passRole checks that a principal may pass the role of a new configuration. As at Amazon, the role may be made later.
-func (s *Service) passRole(ctx context.Context, who iam.Principal, b *bucket, arn string) error {
+func (w *Worker) passRole(ctx context.Context, who iam.Principal, b *Bucket, arn string) error {
 	if account, _ := iam.SplitARN(arn); account == b.Owner.AccountID { // no other role is ever assumed
-		if err := s.cfg.IAM.PassRole(ctx, who, arn, replicationService, map[string][]string{"iam:associatedresourcearn": {arnPrefix + b.Name}}); err != nil {
+		if err := w.cfg.IAM.PassRole(ctx, who, arn, replicationService, map[string][]string{"iam:associatedresourcearn": {arnPrefix + b.Name}}); err != nil {
 			return err
 		}
 	}
-	if _, err := s.assumeRole(ctx, b, arn); err != nil {
-		s.log.Warn("replication will fail: the bucket's account has no such role that trusts "+replicationService, "bucket", b.Name, "role", arn)
+	if _, err := w.assumeRole(ctx, b, arn); err != nil {
+		w.cfg.Logger.Warn("replication will fail: the bucket's account has no such role that trusts "+replicationService, "bucket", b.Name, "role", arn)
 	}
 	return nil
 }
 
-func (s *Service) assumeRole(ctx context.Context, b *bucket, arn string) (iam.Principal, error) {
-	c, err := s.cfg.IAM.AssumeServiceRole(ctx, iam.ServiceRole{
+func (w *Worker) assumeRole(ctx context.Context, b *Bucket, arn string) (iam.Principal, error) {
+	c, err := w.cfg.IAM.AssumeServiceRole(ctx, iam.ServiceRole{
 		Service: replicationService, Account: b.Owner.AccountID, Role: arn, Session: "s3-replication",
 		Context: map[string][]string{"aws:sourcearn": {arnPrefix + b.Name}},
 	})
@@ -42,42 +41,49 @@ func (s *Service) assumeRole(ctx context.Context, b *bucket, arn string) (iam.Pr
 // replication").
 const (
 	actPutReplication  = "s3:PutReplicationConfiguration"
-	actReadReplicated  = "s3:GetObjectVersionForReplication"
 	actReplicateObject = "s3:ReplicateObject"
 	actReplicateDelete = "s3:ReplicateDelete"
 	actReplicateTags   = "s3:ReplicateTags"
 
+	actGetObjectVersion         = "s3:GetObjectVersion"
+	actGetVersionTagging        = "s3:GetObjectVersionTagging"
+	actReplicateAnnotation      = "s3:ReplicateObjectAnnotation"
 	actReadReplicatedAnnotation = "s3:GetObjectVersionAnnotationForReplication"
 )
 
-// replicators returns the principals whose permissions a configuration needs. All of them must be allowed to do something,
+// ActionReadVersion is the permission to read a version in order to replicate it.
+const ActionReadVersion = "s3:GetObjectVersionForReplication"
+
+const arnPrefix = "arn:aws:s3:::"
+
+// principals returns the principals whose permissions a configuration needs. All of them must be allowed to do something,
 // and the first one does it.
 //
 // Old configurations do not name the principal that put them. They use the permissions of the root user of the bucket's
 // account. But then all users that may put a configuration must have the permission, too, so that nobody gains any by it.
-func (s *Service) replicators(ctx context.Context, b *bucket, conf *replicationConfig) ([]iam.Principal, error) {
+func (w *Worker) principals(ctx context.Context, b *Bucket, conf *StoredConfig) ([]iam.Principal, error) {
 	if conf.ByRole {
-		p, err := s.assumeRole(ctx, b, conf.Role)
+		p, err := w.assumeRole(ctx, b, conf.Role)
 		return []iam.Principal{p}, err
 	}
 	if conf.RequestedBy != nil {
-		p, err := s.cfg.IAM.Principal(ctx, *conf.RequestedBy)
+		p, err := w.cfg.IAM.Principal(ctx, *conf.RequestedBy)
 		return []iam.Principal{p}, err
 	}
 	account := b.Owner.AccountID
-	if b.settings.policy != nil { // the policy may allow users of other accounts to put a configuration
+	if b.HasPolicy { // the policy may allow users of other accounts to put a configuration
 		account = ""
 	}
-	authors := slices.DeleteFunc(s.cfg.IAM.Principals(ctx, account), func(p iam.Principal) bool {
-		return s.allow(ctx, &p, actPutReplication, b, "") != nil
+	authors := slices.DeleteFunc(w.cfg.IAM.Principals(ctx, account), func(p iam.Principal) bool {
+		return b.Authorize(ctx, &p, Access{Action: actPutReplication}) != nil
 	})
-	return append([]iam.Principal{rootOf(b.Owner)}, authors...), nil
+	return append([]iam.Principal{b.Owner}, authors...), nil
 }
 
 // allowEach returns nil if all principals may do what q asks.
-func (s *Service) allowEach(ctx context.Context, who []iam.Principal, b *bucket, q accessRequest) error {
+func allowEach(ctx context.Context, who []iam.Principal, b *Bucket, q Access) error {
 	for i := range who {
-		if err := s.allowed(ctx, &who[i], b, q); err != nil {
+		if err := b.Authorize(ctx, &who[i], q); err != nil {
 			return err
 		}
 	}
@@ -86,19 +92,19 @@ func (s *Service) allowEach(ctx context.Context, who []iam.Principal, b *bucket,
 
 // authorizeReplication returns the principals that replicate a version by a rule, and the destination. to is nil if that is
 // in another store. It returns an error if they may not replicate the version.
-func (s *Service) authorizeReplication(ctx context.Context, b *bucket, conf *replicationConfig, rule *bucketconfig.ReplicationRule, key string, f found) (who []iam.Principal, to *bucket, err error) {
-	if who, err = s.replicators(ctx, b, conf); err != nil {
+func (w *Worker) authorizeReplication(ctx context.Context, b *Bucket, conf *StoredConfig, rule *bucketconfig.ReplicationRule, v *Version) (who []iam.Principal, to *Bucket, err error) {
+	if who, err = w.principals(ctx, b, conf); err != nil {
 		return nil, nil, err
 	}
 	action := actReplicateDelete
-	if !f.Is(rows.FlagMarker) {
-		if err := s.mayReadReplicated(ctx, who, b, key, f.record); err != nil {
+	if !v.Marker {
+		if err := w.mayReadReplicated(ctx, who, b, v); err != nil {
 			return nil, nil, err
 		}
 		action = actReplicateObject
 	}
-	if to, err = s.locate(ctx, b, rule); err == nil {
-		err = s.allowAtDestination(ctx, who, b, to, rule, action, key)
+	if to, err = w.locate(ctx, b, rule); err == nil {
+		err = w.allowAtDestination(ctx, who, b, to, rule, action, v.Key)
 	}
 	return who, to, err
 }
@@ -106,12 +112,12 @@ func (s *Service) authorizeReplication(ctx context.Context, b *bucket, conf *rep
 // allowAtDestination checks that all principals may do action to a key at the destination of a rule. For policies, a destination in
 // another store is a bucket with its name that the source's account owns. So a principal that may not write there cannot
 // replace replicas of other buckets.
-func (s *Service) allowAtDestination(ctx context.Context, who []iam.Principal, b, to *bucket, rule *bucketconfig.ReplicationRule, action, key string) error {
+func (w *Worker) allowAtDestination(ctx context.Context, who []iam.Principal, b, to *Bucket, rule *bucketconfig.ReplicationRule, action, key string) error {
 	if to != nil {
-		return s.allowEach(ctx, who, to, accessRequest{action: action, key: key})
+		return allowEach(ctx, who, to, Access{Action: action, Key: key})
 	}
 	for i := range who {
-		if err := s.cfg.IAM.Authorize(ctx, iam.Request{Principal: who[i], Action: action, ResourceAccount: b.Owner.AccountID,
+		if err := w.cfg.IAM.Authorize(ctx, iam.Request{Principal: who[i], Action: action, ResourceAccount: b.Owner.AccountID,
 			Resource: arnPrefix + rule.Destination() + "/" + key}); err != nil {
 			return err
 		}
@@ -121,14 +127,14 @@ func (s *Service) allowAtDestination(ctx context.Context, who []iam.Principal, b
 
 // authorizeAnnotationReplication is authorizeReplication for an annotation. The permissions for an object include its
 // annotations, unless a policy denies them. Source: S3 User Guide, "Replicating annotations".
-func (s *Service) authorizeAnnotationReplication(ctx context.Context, b *bucket, conf *replicationConfig, rule *bucketconfig.ReplicationRule, key string, f found) ([]iam.Principal, *bucket, error) {
-	who, to, err := s.authorizeReplication(ctx, b, conf, rule, key, f)
+func (w *Worker) authorizeAnnotationReplication(ctx context.Context, b *Bucket, conf *StoredConfig, rule *bucketconfig.ReplicationRule, v *Version) ([]iam.Principal, *Bucket, error) {
+	who, to, err := w.authorizeReplication(ctx, b, conf, rule, v)
 	if err != nil {
 		return nil, nil, err
 	}
-	err = s.allowEach(ctx, who, b, accessRequest{action: actReadReplicatedAnnotation, key: key, version: f.ID.String()})
+	err = allowEach(ctx, who, b, Access{Action: actReadReplicatedAnnotation, Key: v.Key, Version: v.ID.String()})
 	if !iam.ExplicitlyDenied(err) {
-		err = s.allowAtDestination(ctx, who, b, to, rule, actReplicateAnnotation, key)
+		err = w.allowAtDestination(ctx, who, b, to, rule, actReplicateAnnotation, v.Key)
 	}
 	if errs.KindOf(err) == errs.Denied && !iam.ExplicitlyDenied(err) {
 		err = nil
@@ -138,14 +144,14 @@ func (s *Service) authorizeAnnotationReplication(ctx context.Context, b *bucket,
 
 // mayReadReplicated checks that a version may be read to replicate it. Permission to read the object is enough, unless it is
 // encrypted with a key of the key service.
-func (s *Service) mayReadReplicated(ctx context.Context, who []iam.Principal, b *bucket, key string, f *record) error {
-	q := accessRequest{action: actReadReplicated, key: key, version: f.ID.String()}
-	err := s.allowEach(ctx, who, b, q)
-	if errs.KindOf(err) != errs.Denied || EncryptionMethod(f.Detail.Enc).usesKMS() {
+func (w *Worker) mayReadReplicated(ctx context.Context, who []iam.Principal, b *Bucket, v *Version) error {
+	q := Access{Action: ActionReadVersion, Key: v.Key, Version: v.ID.String()}
+	err := allowEach(ctx, who, b, q)
+	if errs.KindOf(err) != errs.Denied || v.KMS {
 		return err
 	}
-	q.action = actGetObjectVersion
-	if s.allowEach(ctx, who, b, q) == nil {
+	q.Action = actGetObjectVersion
+	if allowEach(ctx, who, b, q) == nil {
 		return nil
 	}
 	return err
@@ -153,16 +159,16 @@ func (s *Service) mayReadReplicated(ctx context.Context, who []iam.Principal, b 
 
 // replicaTags returns the tags for a replica. It returns false if the principals may not read them, or may not set them at
 // the destination. As at Amazon, the version is then replicated without tags. to is nil for a bucket in another store.
-func (s *Service) replicaTags(ctx context.Context, who []iam.Principal, b, to *bucket, rule *bucketconfig.ReplicationRule, key string, f found) ([]string, bool) {
-	if len(f.Detail.Tags) == 0 {
+func (w *Worker) replicaTags(ctx context.Context, who []iam.Principal, b, to *Bucket, rule *bucketconfig.ReplicationRule, v *Version) ([]string, bool) {
+	if len(v.Tags) == 0 {
 		return nil, true
 	}
-	ok := s.allowEach(ctx, who, b, accessRequest{action: actGetVersionTagging, key: key, version: f.ID.String()}) == nil &&
-		s.allowAtDestination(ctx, who, b, to, rule, actReplicateTags, key) == nil
+	ok := allowEach(ctx, who, b, Access{Action: actGetVersionTagging, Key: v.Key, Version: v.ID.String()}) == nil &&
+		w.allowAtDestination(ctx, who, b, to, rule, actReplicateTags, v.Key) == nil
 	if !ok {
 		return nil, false
 	}
-	return f.Detail.Tags, true
+	return v.Tags, true
 }
 
 // locate returns the destination of a rule: a bucket of this store, or nil for a target in another store.
@@ -170,10 +176,10 @@ func (s *Service) replicaTags(ctx context.Context, who []iam.Principal, b, to *b
 // A rule stores what its destination was when it was put. So if a target or a bucket is deleted, the rule does not apply to
 // a new bucket of another account with that name. Old rules did not store this. They apply to a target with the name if
 // there is one, else to a bucket of the same account or of the account that the rule names.
-func (s *Service) locate(ctx context.Context, b *bucket, r *bucketconfig.ReplicationRule) (*bucket, error) {
+func (w *Worker) locate(ctx context.Context, b *Bucket, r *bucketconfig.ReplicationRule) (*Bucket, error) {
 	name := r.Destination()
 	if r.Remote || r.Owner == "" {
-		remote, err := s.hasTarget(ctx, b, name)
+		remote, err := w.hasTarget(ctx, b, name)
 		if err != nil || remote {
 			return nil, err
 		}
@@ -181,7 +187,7 @@ func (s *Service) locate(ctx context.Context, b *bucket, r *bucketconfig.Replica
 			return nil, errs.New(errs.Unavailable, "", "there is no target %q for account %s", name, b.Owner.AccountID)
 		}
 	}
-	to, err := s.bucket(ctx, name)
+	to, err := w.cfg.Objects.Bucket(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -195,16 +201,26 @@ func (s *Service) locate(ctx context.Context, b *bucket, r *bucketconfig.Replica
 	if to.Owner.AccountID != owner {
 		return nil, fmt.Errorf("%w: %s belongs to another account than when the rule was made", ErrRefused, name)
 	}
-	if to.Versioning != VersioningEnabled {
+	if !to.Versioned {
 		return nil, fmt.Errorf("%w: %s has no versioning", ErrRefused, name)
 	}
 	return to, nil
 }
 
 // hasTarget reports whether the account of a bucket may replicate to the target with a name.
-func (s *Service) hasTarget(ctx context.Context, b *bucket, name string) (bool, error) {
-	if s.cfg.Replicator == nil {
+func (w *Worker) hasTarget(ctx context.Context, b *Bucket, name string) (bool, error) {
+	if w.cfg.Remote == nil {
 		return false, nil
 	}
-	return s.cfg.Replicator.Knows(ctx, RemoteBucket{name, b.Owner.AccountID})
+	return w.cfg.Remote.Knows(ctx, RemoteBucket{name, b.Owner.AccountID})
+}
+
+// replicaWriter returns the principal whose permission for a key is used to encrypt a replica. That is the principal that
+// replicates, if the rule names the key (named), or if both buckets have the same owner. Otherwise the destination's owner
+// determines the encryption, and it is the root user of that account.
+func replicaWriter(who []iam.Principal, b, to *Bucket, named bool) iam.Principal {
+	if named || to.Owner.AccountID == b.Owner.AccountID {
+		return who[0]
+	}
+	return to.Owner
 }
