@@ -1,8 +1,6 @@
 package object
 
 import (
-	"time"
-
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/outbox"
@@ -45,7 +43,7 @@ func (tx *keyTx) emit(c eventCause, r *record) {
 // outboxRow returns the outbox record for a change of r. Its version ID gives the order of the changes of a key. That of r
 // does not: a version is deleted after it was written, and a write may have begun before a delete that is committed earlier.
 func (tx *keyTx) outboxRow(c eventCause, r *record) *rows.Outbox {
-	order := rows.NewVersionID(time.Now(), r.ID)
+	order := tx.writer.outbox.NextID(r.ID)
 	row := &rows.Outbox{
 		Event: uint8(c.event), Key: tx.key, ID: order[:], Size: r.Size, ETag: r.ETag(), Time: tx.now.UnixMilli(),
 		Class: r.Class, Until: r.Detail.RestoreUntil,
@@ -66,8 +64,7 @@ func (tx *keyTx) outboxRow(c eventCause, r *record) *rows.Outbox {
 
 // enqueue adds an entry for a queue of the bucket to the batch.
 func (tx *keyTx) enqueue(kind outbox.Kind, receiver string, r *rows.Outbox) {
-	tx.lastEnqueued = rows.NewVersionID(tx.now, tx.lastEnqueued)
-	if tx.writer.outbox.Enqueue(&tx.batch, outbox.Queue{Bucket: tx.b.ID, Kind: kind, Receiver: receiver}, tx.lastEnqueued, r) {
+	if tx.writer.outbox.Enqueue(&tx.batch, outbox.Queue{Bucket: tx.b.ID, Kind: kind, Receiver: receiver}, r) {
 		tx.enqueued++
 	}
 }

@@ -47,10 +47,9 @@ type keyTx struct {
 
 	bypass *iam.Principal // principal that asked to bypass governance retention, or nil
 
-	ends         eventCause     // cause to report if a version is deleted
-	marks        eventCause     // cause to report if a delete marker is created
-	enqueued     int            // number of outbox rows in the batch
-	lastEnqueued rows.VersionID // ID of the last of these rows
+	ends     eventCause // cause to report if a version is deleted
+	marks    eventCause // cause to report if a delete marker is created
+	enqueued int        // number of outbox rows in the batch
 
 	acts []LifecycleAct // what lifecycle rules do, if the bucket has logging
 

@@ -8,9 +8,12 @@
 package outbox
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -35,6 +38,9 @@ type Outbox struct {
 	wake      chan struct{}
 	waiting   atomic.Int64
 	discarded atomic.Int64
+
+	mu   sync.Mutex
+	last rows.VersionID // result of the last call of NextID
 }
 
 // New returns the outbox of a store.
@@ -51,16 +57,28 @@ func (q Queue) prefix() []byte {
 	return keys.AppendString(rows.BucketPrefix(rows.FamOutbox, q.Bucket), string(q.Kind)+q.Receiver)
 }
 
-// Enqueue adds an entry to a batch. Entries are processed in the order of their IDs. Enqueue returns false if it has
-// discarded the entry because the outbox is full, which happens only to notifications. After the commit, the caller
-// must call Committed.
-func (o *Outbox) Enqueue(batch *kv.Batch, q Queue, id rows.VersionID, r *rows.Outbox) bool {
+// Enqueue adds an entry to a batch. Enqueue returns false if it has discarded the entry because the outbox is full,
+// which happens only to notifications. After the commit, the caller must call Committed.
+func (o *Outbox) Enqueue(batch *kv.Batch, q Queue, r *rows.Outbox) bool {
 	if q.Kind == Notify && o.waiting.Load() >= maxEntries {
 		o.discarded.Add(1)
 		return false
 	}
+	id := o.NextID(rows.VersionID{})
 	batch.Put(keys.AppendBytesFixed(q.prefix(), id[:]), rows.Encode(r))
 	return true
+}
+
+// NextID returns an ID that is younger than after and than every earlier result, even if the clock stands still or is
+// set back. The IDs order the entries of a queue and the events of a key.
+func (o *Outbox) NextID(after rows.VersionID) rows.VersionID {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if bytes.Compare(o.last[:], after[:]) > 0 {
+		after = o.last
+	}
+	o.last = rows.NewVersionID(time.Now(), after)
+	return o.last
 }
 
 // Committed records that n entries were committed, and wakes the worker.
