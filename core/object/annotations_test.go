@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -325,85 +326,89 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 // TestAnnotationsAreReplicated checks that new and changed annotations are replicated, but not deletions (Amazon S3 User
 // Guide, "Replicating annotations").
 func TestAnnotationsAreReplicated(t *testing.T) {
-	w, f := replicationWorld(t)
-	w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst"}, bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::away"})
-	version := w.put("src", "k", []byte("x")).VersionID
-	wait := func(name string, want object.ReplicationStatus) {
-		t.Helper()
-		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-			res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: name})
-			must(t, err)
-			res.Body.Close()
-			if res.Replication == want {
-				return
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("%s is %v, want %v", name, res.Replication, want)
+	synctest.Test(t, func(t *testing.T) {
+		w, f := replicationWorld(t)
+		w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst"}, bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::away"})
+		version := w.put("src", "k", []byte("x")).VersionID
+		wait := func(name string, want object.ReplicationStatus) {
+			t.Helper()
+			for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+				res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: name})
+				must(t, err)
+				res.Body.Close()
+				if res.Replication == want {
+					return
+				}
+				if time.Now().After(deadline) {
+					t.Fatalf("%s is %v, want %v", name, res.Replication, want)
+				}
 			}
 		}
-	}
-	w.annotate("src", "k", "", "a", "one")
-	w.annotate("src", "k", "", "a", words(20_000))
-	w.annotate("src", "k", "", "b", "two")
-	wait("a", object.ReplicationCompleted)
-	wait("b", object.ReplicationCompleted)
-	_, err := w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: "b"})
-	must(t, err)
-	w.wantAnnotations("dst", "k", version, map[string]string{"a": words(20_000), "b": "two"})
-	res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "dst", Key: "k", Name: "a"})
-	must(t, err)
-	res.Body.Close()
-	if res.Replication != object.ReplicationReplica {
-		t.Errorf("%+v", res)
-	}
-	f.mu.Lock()
-	if !slices.Contains(f.log, "annotate away/k b 3 two") {
-		t.Errorf("%q", f.log)
-	}
-	f.mu.Unlock()
-	w.rules.set("s3:ReplicateObject")
-	w.annotate("src", "k", "", "c", "three")
-	wait("c", object.ReplicationFailed)
-	w.wantAnnotations("dst", "k", version, map[string]string{"a": words(20_000), "b": "two"})
+		w.annotate("src", "k", "", "a", "one")
+		w.annotate("src", "k", "", "a", words(20_000))
+		w.annotate("src", "k", "", "b", "two")
+		wait("a", object.ReplicationCompleted)
+		wait("b", object.ReplicationCompleted)
+		_, err := w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: "b"})
+		must(t, err)
+		w.wantAnnotations("dst", "k", version, map[string]string{"a": words(20_000), "b": "two"})
+		res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "dst", Key: "k", Name: "a"})
+		must(t, err)
+		res.Body.Close()
+		if res.Replication != object.ReplicationReplica {
+			t.Errorf("%+v", res)
+		}
+		f.mu.Lock()
+		if !slices.Contains(f.log, "annotate away/k b 3 two") {
+			t.Errorf("%q", f.log)
+		}
+		f.mu.Unlock()
+		w.rules.set("s3:ReplicateObject")
+		w.annotate("src", "k", "", "c", "three")
+		wait("c", object.ReplicationFailed)
+		w.wantAnnotations("dst", "k", version, map[string]string{"a": words(20_000), "b": "two"})
+	})
 }
 
 // TestAnnotationsExpire checks that lifecycle rules delete annotations with their versions, and that changes of annotations
 // cause notifications.
 func TestAnnotationsExpire(t *testing.T) {
-	p := &post{}
-	w := newWorld(t, func(c *object.Config) {
-		smallBlobs(c)
-		c.Publisher, c.LifecycleDay = p, testDay
-	})
-	w.bucket("bkt")
-	for i := range 5 {
-		key := fmt.Sprint("k", i)
-		w.put("bkt", key, []byte("x"))
-		for n := range 3 {
-			w.annotate("bkt", key, "", fmt.Sprint("n", n), words(800*n+5))
+	synctest.Test(t, func(t *testing.T) {
+		p := &post{}
+		w := newWorld(t, func(c *object.Config) {
+			smallBlobs(c)
+			c.Publisher, c.LifecycleDay = p, testDay
+		})
+		w.bucket("bkt")
+		for i := range 5 {
+			key := fmt.Sprint("k", i)
+			w.put("bkt", key, []byte("x"))
+			for n := range 3 {
+				w.annotate("bkt", key, "", fmt.Sprint("n", n), words(800*n+5))
+			}
 		}
-	}
-	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
-	if r := w.pass(); r.Expired != 5 {
-		t.Errorf("%+v", r)
-	}
-	if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
-		t.Errorf("%+v %v", u, err)
-	}
-	if left := w.collect(0); left != 0 {
-		t.Errorf("%d blobs left", left)
-	}
+		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
+		if r := w.pass(); r.Expired != 5 {
+			t.Errorf("%+v", r)
+		}
+		if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
+			t.Errorf("%+v %v", u, err)
+		}
+		if left := w.collect(0); left != 0 {
+			t.Errorf("%d blobs left", left)
+		}
 
-	told, p := notifyWorld(t)
-	told.bucket("bkt")
-	must(t, told.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
-	told.put("bkt", "k", []byte("x"))
-	told.annotate("bkt", "k", "", "n", "x")
-	_, err := told.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
-	must(t, err)
-	if got := p.wait(t, 3); !strings.Contains(got[1], "ObjectAnnotation:Put") || !strings.Contains(got[2], "ObjectAnnotation:Delete") {
-		t.Errorf("%q", got)
-	}
+		told, p := notifyWorld(t)
+		told.bucket("bkt")
+		must(t, told.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
+		told.put("bkt", "k", []byte("x"))
+		told.annotate("bkt", "k", "", "n", "x")
+		_, err := told.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
+		must(t, err)
+		if got := p.wait(t, 3); !strings.Contains(got[1], "ObjectAnnotation:Put") || !strings.Contains(got[2], "ObjectAnnotation:Delete") {
+			t.Errorf("%q", got)
+		}
+	})
 }
 
 // TestAnnotationsThroughPowerCuts cuts the power at random moments. Afterwards an object must have the acknowledged

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/object"
@@ -13,19 +14,21 @@ import (
 
 // withTwoNodes runs a test with two services on one store and one pool. The collector is that of w.
 func withTwoNodes(t *testing.T, test func(t *testing.T, w *world, other *object.Service)) {
-	w := newWorld(t)
-	w.bucket("bucket")
-	w.cfg.Grace, w.cfg.BlobSize = 3*time.Second, 64<<10
-	open := func(node string) *object.Service {
-		w.cfg.Node = node
-		s, err := object.Open(ctx, w.cfg)
-		must(t, err)
-		t.Cleanup(func() { _ = s.Close() })
-		return s
-	}
-	must(t, w.Close())
-	w.Service = open("collector")
-	test(t, w, open("other"))
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.bucket("bucket")
+		w.cfg.Grace, w.cfg.BlobSize = 3*time.Second, 64<<10
+		open := func(node string) *object.Service {
+			w.cfg.Node = node
+			s, err := object.Open(ctx, w.cfg)
+			must(t, err)
+			t.Cleanup(func() { _ = s.Close() })
+			return s
+		}
+		must(t, w.Close())
+		w.Service = open("collector")
+		test(t, w, open("other"))
+	})
 }
 
 // awaitRenewal waits until the node "other" has written the leases that it holds now.
@@ -40,7 +43,6 @@ func (w *world) awaitRenewal() {
 }
 
 func TestReaderOnAnotherNodeKeepsItsBlobs(t *testing.T) {
-	t.Parallel()
 	withTwoNodes(t, func(t *testing.T, w *world, other *object.Service) {
 		want := body(1, 200<<10)
 		w.put("bucket", "k", want)
@@ -62,10 +64,8 @@ func TestReaderOnAnotherNodeKeepsItsBlobs(t *testing.T) {
 }
 
 func TestWriterOnAnotherNodeKeepsItsBlobs(t *testing.T) {
-	t.Parallel()
 	for _, name := range []string{"renews", "cut off"} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
 			withTwoNodes(t, func(t *testing.T, w *world, other *object.Service) {
 				if name == "cut off" {
 					must(t, other.Close()) // the lease of this write never reaches the store

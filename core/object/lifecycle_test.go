@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -74,159 +75,171 @@ func (w *world) versioned(name string) {
 }
 
 func TestLifecycleFilters(t *testing.T) {
-	w := newWorld(t)
-	w.bucket("bkt")
-	past := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
-	put := func(key string, size int, tags ...tagging.Tag) {
-		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: key, Body: bytes.NewReader(make([]byte, size)), Size: int64(size), Tags: tags})
-		must(t, err)
-	}
-	put("a/old", 1)
-	put("b/small", 10)
-	put("b/edge", 20)
-	put("b/large", 21)
-	put("c/plain", 1)
-	put("c/tagged", 1, tagging.Tag{Key: "k", Value: "v"})
-	put("c/other", 1, tagging.Tag{Key: "k", Value: "w"})
-	put("c/both", 1, tagging.Tag{Key: "x", Value: "y"}, tagging.Tag{Key: "k", Value: "v"})
-	put("keep", 1)
-	expire := &bucketconfig.Expiration{Date: &past}
-	w.rules2("bkt",
-		bucketconfig.LifecycleRule{Prefix: nil, Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Expiration: expire},
-		bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("b/"), GreaterThan: ptr(int64(20))}, Expiration: expire},
-		bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("b/"), LessThan: ptr(int64(20))}, Expiration: expire},
-		bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("c/"), Tags: []tagging.Tag{{Key: "k", Value: "v"}}}, Expiration: expire},
-	)
-	if r := w.pass(); r.Expired != 5 || r.Versions != 9 {
-		t.Errorf("%+v", r)
-	}
-	wantList(t, w.versionsOf("bkt"), "b/edge latest", "c/other latest", "c/plain latest", "keep latest")
-	if r := w.pass(); r.Expired != 0 {
-		t.Errorf("again: %+v", r)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		w.bucket("bkt")
+		past := time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
+		put := func(key string, size int, tags ...tagging.Tag) {
+			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: key, Body: bytes.NewReader(make([]byte, size)), Size: int64(size), Tags: tags})
+			must(t, err)
+		}
+		put("a/old", 1)
+		put("b/small", 10)
+		put("b/edge", 20)
+		put("b/large", 21)
+		put("c/plain", 1)
+		put("c/tagged", 1, tagging.Tag{Key: "k", Value: "v"})
+		put("c/other", 1, tagging.Tag{Key: "k", Value: "w"})
+		put("c/both", 1, tagging.Tag{Key: "x", Value: "y"}, tagging.Tag{Key: "k", Value: "v"})
+		put("keep", 1)
+		expire := &bucketconfig.Expiration{Date: &past}
+		w.rules2("bkt",
+			bucketconfig.LifecycleRule{Prefix: nil, Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Expiration: expire},
+			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("b/"), GreaterThan: ptr(int64(20))}, Expiration: expire},
+			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("b/"), LessThan: ptr(int64(20))}, Expiration: expire},
+			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("c/"), Tags: []tagging.Tag{{Key: "k", Value: "v"}}}, Expiration: expire},
+		)
+		if r := w.pass(); r.Expired != 5 || r.Versions != 9 {
+			t.Errorf("%+v", r)
+		}
+		wantList(t, w.versionsOf("bkt"), "b/edge latest", "c/other latest", "c/plain latest", "keep latest")
+		if r := w.pass(); r.Expired != 0 {
+			t.Errorf("again: %+v", r)
+		}
+	})
 }
 
 func TestLifecycleVersions(t *testing.T) {
-	w := lifecycleWorld(t)
-	w.versioned("bkt")
-	for i := range 4 {
-		w.put("bkt", "k", body(i, 100))
-		w.put("bkt", "big", body(i, 30<<10))
-		time.Sleep(testDay)
-	}
-	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)},
-		Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(2)}})
-	if r := w.pass(); r.Noncurrent != 2 || r.Expired != 2 {
-		t.Errorf("%+v", r)
-	}
-	wantList(t, w.versionsOf("bkt"), "big marker latest", "big", "big", "big", "k marker latest", "k", "k", "k")
-	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)},
-		Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
-	if r := w.pass(); r.Noncurrent != 6 || r.Expired != 2 {
-		t.Errorf("%+v", r)
-	}
-	wantList(t, w.versionsOf("bkt"))
-	if left := w.collect(time.Hour); left != 0 {
-		t.Errorf("%d blobs left", left)
-	}
-	u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
-	must(t, err)
-	if u != (object.Usage{}) {
-		t.Errorf("%+v", u)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		w := lifecycleWorld(t)
+		w.versioned("bkt")
+		for i := range 4 {
+			w.put("bkt", "k", body(i, 100))
+			w.put("bkt", "big", body(i, 30<<10))
+			time.Sleep(testDay)
+		}
+		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)},
+			Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(2)}})
+		if r := w.pass(); r.Noncurrent != 2 || r.Expired != 2 {
+			t.Errorf("%+v", r)
+		}
+		wantList(t, w.versionsOf("bkt"), "big marker latest", "big", "big", "big", "k marker latest", "k", "k", "k")
+		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)},
+			Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
+		if r := w.pass(); r.Noncurrent != 6 || r.Expired != 2 {
+			t.Errorf("%+v", r)
+		}
+		wantList(t, w.versionsOf("bkt"))
+		if left := w.collect(time.Hour); left != 0 {
+			t.Errorf("%d blobs left", left)
+		}
+		u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
+		must(t, err)
+		if u != (object.Usage{}) {
+			t.Errorf("%+v", u)
+		}
+	})
 }
 
 func TestLifecycleSuspended(t *testing.T) {
-	w := lifecycleWorld(t)
-	w.bucket("bkt")
-	w.put("bkt", "null", []byte("1"))
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
-	w.put("bkt", "real", []byte("2"))
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
-	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
-	w.pass()
-	// The null version of "null" was replaced by a null marker. The version of "real" remains below the new marker.
-	wantList(t, w.versionsOf("bkt"), "null marker latest", "real marker latest", "real")
+	synctest.Test(t, func(t *testing.T) {
+		w := lifecycleWorld(t)
+		w.bucket("bkt")
+		w.put("bkt", "null", []byte("1"))
+		must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+		w.put("bkt", "real", []byte("2"))
+		must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
+		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
+		w.pass()
+		// The null version of "null" was replaced by a null marker. The version of "real" remains below the new marker.
+		wantList(t, w.versionsOf("bkt"), "null marker latest", "real marker latest", "real")
+	})
 }
 
 func TestLifecycleLock(t *testing.T) {
-	w := lifecycleWorld(t)
-	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
-	must(t, err)
-	for i, l := range []object.ObjectLock{
-		{Hold: object.HoldOn},
-		{Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}},
-		{Retention: object.Retention{Mode: object.LockCompliance, Until: time.Now().Add(time.Hour)}},
-		{},
-	} {
-		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: fmt.Sprint(i), Body: bytes.NewReader(nil), Lock: l})
+	synctest.Test(t, func(t *testing.T) {
+		w := lifecycleWorld(t)
+		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
 		must(t, err)
-		w.put("bkt", fmt.Sprint(i), nil)
-	}
-	w.rules2("bkt", bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
-	if r := w.pass(); r.Noncurrent != 1 || r.Kept != 3 {
-		t.Errorf("%+v", r)
-	}
-	wantList(t, w.versionsOf("bkt"), "0 latest", "0", "1 latest", "1", "2 latest", "2", "3 latest")
+		for i, l := range []object.ObjectLock{
+			{Hold: object.HoldOn},
+			{Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}},
+			{Retention: object.Retention{Mode: object.LockCompliance, Until: time.Now().Add(time.Hour)}},
+			{},
+		} {
+			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: fmt.Sprint(i), Body: bytes.NewReader(nil), Lock: l})
+			must(t, err)
+			w.put("bkt", fmt.Sprint(i), nil)
+		}
+		w.rules2("bkt", bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
+		if r := w.pass(); r.Noncurrent != 1 || r.Kept != 3 {
+			t.Errorf("%+v", r)
+		}
+		wantList(t, w.versionsOf("bkt"), "0 latest", "0", "1 latest", "1", "2 latest", "2", "3 latest")
+	})
 }
 
 func TestLifecycleUploads(t *testing.T) {
-	w := lifecycleWorld(t)
-	w.bucket("bkt")
-	for _, key := range []string{"a/1", "a/2", "b/1"} {
-		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
+	synctest.Test(t, func(t *testing.T) {
+		w := lifecycleWorld(t)
+		w.bucket("bkt")
+		for _, key := range []string{"a/1", "a/2", "b/1"} {
+			u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
+			must(t, err)
+			_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: 1,
+				Body: bytes.NewReader(make([]byte, 20<<10)), Size: 20 << 10})
+			must(t, err)
+		}
+		w.rules2("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, AbortDays: ptr(1)})
+		if r := w.pass(); r.Aborted != 2 {
+			t.Errorf("%+v", r)
+		}
+		page, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
 		must(t, err)
-		_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: 1,
-			Body: bytes.NewReader(make([]byte, 20<<10)), Size: 20 << 10})
-		must(t, err)
-	}
-	w.rules2("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, AbortDays: ptr(1)})
-	if r := w.pass(); r.Aborted != 2 {
-		t.Errorf("%+v", r)
-	}
-	page, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
-	must(t, err)
-	if len(page.Uploads) != 1 || page.Uploads[0].Key != "b/1" {
-		t.Errorf("%+v", page.Uploads)
-	}
-	if left := w.collect(time.Hour); left != 1 {
-		t.Errorf("%d blobs left", left)
-	}
+		if len(page.Uploads) != 1 || page.Uploads[0].Key != "b/1" {
+			t.Errorf("%+v", page.Uploads)
+		}
+		if left := w.collect(time.Hour); left != 1 {
+			t.Errorf("%d blobs left", left)
+		}
+	})
 }
 
 func TestLifecycleTransitions(t *testing.T) {
-	w := lifecycleWorld(t)
-	w.versioned("bkt")
-	w.put("bkt", "small", make([]byte, 1000))
-	w.put("bkt", "large", make([]byte, 200<<10))
-	w.put("bkt", "large", make([]byte, 200<<10))
-	to := func(class string) []bucketconfig.Transition {
-		return []bucketconfig.Transition{{Days: ptr(0), Class: class}}
-	}
-	w.rules2("bkt", bucketconfig.LifecycleRule{Transitions: to("GLACIER_IR"),
-		NoncurrentTransitions: []bucketconfig.NoncurrentTransition{{Days: 0, Class: "DEEP_ARCHIVE"}}})
-	if r := w.pass(); r.Transitioned != 2 {
-		t.Errorf("%+v", r)
-	}
-	classes := func() (out []string) {
-		page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 10})
-		must(t, err)
-		for _, e := range page.Entries {
-			out = append(out, e.Key+" "+e.StorageClass)
+	synctest.Test(t, func(t *testing.T) {
+		w := lifecycleWorld(t)
+		w.versioned("bkt")
+		w.put("bkt", "small", make([]byte, 1000))
+		w.put("bkt", "large", make([]byte, 200<<10))
+		w.put("bkt", "large", make([]byte, 200<<10))
+		to := func(class string) []bucketconfig.Transition {
+			return []bucketconfig.Transition{{Days: ptr(0), Class: class}}
 		}
-		return out
-	}
-	wantList(t, classes(), "large GLACIER_IR", "large DEEP_ARCHIVE", "small STANDARD")
-	// If a rule filters by size, the default minimum size does not apply. Objects never move to a warmer class.
-	w.rules2("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{GreaterThan: ptr(int64(1))}, Transitions: to("INTELLIGENT_TIERING")})
-	if r := w.pass(); r.Transitioned != 1 {
-		t.Errorf("%+v", r)
-	}
-	wantList(t, classes(), "large GLACIER_IR", "large DEEP_ARCHIVE", "small INTELLIGENT_TIERING")
-	w.wantBody("bkt", "large", "", make([]byte, 200<<10))
-	if r := w.pass(); r.Transitioned != 0 {
-		t.Errorf("again: %+v", r)
-	}
+		w.rules2("bkt", bucketconfig.LifecycleRule{Transitions: to("GLACIER_IR"),
+			NoncurrentTransitions: []bucketconfig.NoncurrentTransition{{Days: 0, Class: "DEEP_ARCHIVE"}}})
+		if r := w.pass(); r.Transitioned != 2 {
+			t.Errorf("%+v", r)
+		}
+		classes := func() (out []string) {
+			page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 10})
+			must(t, err)
+			for _, e := range page.Entries {
+				out = append(out, e.Key+" "+e.StorageClass)
+			}
+			return out
+		}
+		wantList(t, classes(), "large GLACIER_IR", "large DEEP_ARCHIVE", "small STANDARD")
+		// If a rule filters by size, the default minimum size does not apply. Objects never move to a warmer class.
+		w.rules2("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{GreaterThan: ptr(int64(1))}, Transitions: to("INTELLIGENT_TIERING")})
+		if r := w.pass(); r.Transitioned != 1 {
+			t.Errorf("%+v", r)
+		}
+		wantList(t, classes(), "large GLACIER_IR", "large DEEP_ARCHIVE", "small INTELLIGENT_TIERING")
+		w.wantBody("bkt", "large", "", make([]byte, 200<<10))
+		if r := w.pass(); r.Transitioned != 0 {
+			t.Errorf("again: %+v", r)
+		}
+	})
 }
 
 // TestLifecycleRaces checks that a pass does not delete an object that was overwritten or changed after the pass had read
@@ -322,43 +335,45 @@ func TestLifecycleRefusals(t *testing.T) {
 }
 
 func TestRestore(t *testing.T) {
-	w := newWorld(t, func(c *object.Config) { c.RestoreDelay = 2 * time.Second }) // long enough for all requests that must come before the end of the restore
-	w.bucket("bkt")
-	for _, class := range []string{"", "DEEP_ARCHIVE"} {
-		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k" + class, Body: bytes.NewReader([]byte("x")), Size: 1, StorageClass: class})
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, func(c *object.Config) { c.RestoreDelay = 2 * time.Second }) // long enough for all requests that must come before the end of the restore
+		w.bucket("bkt")
+		for _, class := range []string{"", "DEEP_ARCHIVE"} {
+			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k" + class, Body: bytes.NewReader([]byte("x")), Size: 1, StorageClass: class})
+			must(t, err)
+		}
+		in := &object.RestoreInput{Bucket: "bkt", Key: "kDEEP_ARCHIVE", Days: 2}
+		_, _, err := w.get("bkt", in.Key, "")
+		wantErr(t, err, errs.Conflict, object.InvalidObjectState)
+		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: in.Key, Bucket: "bkt", Key: "copy"})
+		wantErr(t, err, errs.Conflict, object.InvalidObjectState)
+		_, err = w.RestoreObject(ctx, alice, &object.RestoreInput{Bucket: "bkt", Key: "k", Days: 1})
+		wantErr(t, err, errs.Conflict, object.InvalidObjectState)
+		_, err = w.RestoreObject(ctx, bob, in)
+		wantErr(t, err, errs.Denied, "AccessDenied")
+		res, err := w.RestoreObject(ctx, alice, in)
+		if err != nil || res.Already {
+			t.Fatalf("%+v %v", res, err)
+		}
+		_, err = w.RestoreObject(ctx, alice, in)
+		wantErr(t, err, errs.Conflict, object.RestoreInProgress)
+		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: in.Key}); err != nil || h.Restore == nil || !h.Restore.Ongoing {
+			t.Errorf("%+v %v", h, err)
+		}
+		_, _, err = w.get("bkt", in.Key, "")
+		wantErr(t, err, errs.Conflict, object.InvalidObjectState)
+		time.Sleep(2100 * time.Millisecond)
+		h := w.wantBody("bkt", in.Key, "", []byte("x"))
+		if h.Restore == nil || h.Restore.Until.Before(time.Now().Add(48*time.Hour)) || h.Restore.Until != h.Restore.Until.Truncate(24*time.Hour) {
+			t.Errorf("%+v", h.Restore)
+		}
+		if res, err := w.RestoreObject(ctx, alice, in); err != nil || !res.Already {
+			t.Errorf("%+v %v", res, err)
+		}
+		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: in.Key, Bucket: "bkt", Key: "copy"})
 		must(t, err)
-	}
-	in := &object.RestoreInput{Bucket: "bkt", Key: "kDEEP_ARCHIVE", Days: 2}
-	_, _, err := w.get("bkt", in.Key, "")
-	wantErr(t, err, errs.Conflict, object.InvalidObjectState)
-	_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: in.Key, Bucket: "bkt", Key: "copy"})
-	wantErr(t, err, errs.Conflict, object.InvalidObjectState)
-	_, err = w.RestoreObject(ctx, alice, &object.RestoreInput{Bucket: "bkt", Key: "k", Days: 1})
-	wantErr(t, err, errs.Conflict, object.InvalidObjectState)
-	_, err = w.RestoreObject(ctx, bob, in)
-	wantErr(t, err, errs.Denied, "AccessDenied")
-	res, err := w.RestoreObject(ctx, alice, in)
-	if err != nil || res.Already {
-		t.Fatalf("%+v %v", res, err)
-	}
-	_, err = w.RestoreObject(ctx, alice, in)
-	wantErr(t, err, errs.Conflict, object.RestoreInProgress)
-	if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: in.Key}); err != nil || h.Restore == nil || !h.Restore.Ongoing {
-		t.Errorf("%+v %v", h, err)
-	}
-	_, _, err = w.get("bkt", in.Key, "")
-	wantErr(t, err, errs.Conflict, object.InvalidObjectState)
-	time.Sleep(2100 * time.Millisecond)
-	h := w.wantBody("bkt", in.Key, "", []byte("x"))
-	if h.Restore == nil || h.Restore.Until.Before(time.Now().Add(48*time.Hour)) || h.Restore.Until != h.Restore.Until.Truncate(24*time.Hour) {
-		t.Errorf("%+v", h.Restore)
-	}
-	if res, err := w.RestoreObject(ctx, alice, in); err != nil || !res.Already {
-		t.Errorf("%+v %v", res, err)
-	}
-	_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: in.Key, Bucket: "bkt", Key: "copy"})
-	must(t, err)
-	w.wantBody("bkt", "copy", "", []byte("x"))
+		w.wantBody("bkt", "copy", "", []byte("x"))
+	})
 }
 
 func check(t testing.TB, err error) {
@@ -371,23 +386,25 @@ func check(t testing.TB, err error) {
 // TestLifecycleDefaultMinimum checks that the configuration determines the minimum size for transitions, or else the
 // setting of the server.
 func TestLifecycleDefaultMinimum(t *testing.T) {
-	for name, c := range map[string]struct{ server, config, class, want string }{
-		"of its own":             {"", "", "GLACIER", "STANDARD"},
-		"varies":                 {bucketconfig.TransitionVaries, "", "GLACIER", "GLACIER"},
-		"varies, not an archive": {bucketconfig.TransitionVaries, "", "GLACIER_IR", "STANDARD"},
-		"chosen over it":         {bucketconfig.TransitionVaries, bucketconfig.TransitionAll128K, "GLACIER", "STANDARD"},
-	} {
-		w := newWorld(t, func(cfg *object.Config) { cfg.LifecycleDay, cfg.MinimumTransition = testDay, c.server })
-		w.bucket("bkt")
-		w.put("bkt", "small", []byte("x"))
-		conf := &bucketconfig.Lifecycle{MinimumSize: c.config, Rules: []bucketconfig.LifecycleRule{{Enabled: true, Filter: &bucketconfig.Filter{},
-			Transitions: []bucketconfig.Transition{{Days: ptr(1), Class: c.class}}}}}
-		must(t, w.Configs.PutLifecycle(ctx, alice, "bkt", conf))
-		w.pass()
-		res, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "small"})
-		must(t, err)
-		if res.StorageClass != c.want {
-			t.Errorf("%s: %q, want %q", name, res.StorageClass, c.want)
+	synctest.Test(t, func(t *testing.T) {
+		for name, c := range map[string]struct{ server, config, class, want string }{
+			"of its own":             {"", "", "GLACIER", "STANDARD"},
+			"varies":                 {bucketconfig.TransitionVaries, "", "GLACIER", "GLACIER"},
+			"varies, not an archive": {bucketconfig.TransitionVaries, "", "GLACIER_IR", "STANDARD"},
+			"chosen over it":         {bucketconfig.TransitionVaries, bucketconfig.TransitionAll128K, "GLACIER", "STANDARD"},
+		} {
+			w := newWorld(t, func(cfg *object.Config) { cfg.LifecycleDay, cfg.MinimumTransition = testDay, c.server })
+			w.bucket("bkt")
+			w.put("bkt", "small", []byte("x"))
+			conf := &bucketconfig.Lifecycle{MinimumSize: c.config, Rules: []bucketconfig.LifecycleRule{{Enabled: true, Filter: &bucketconfig.Filter{},
+				Transitions: []bucketconfig.Transition{{Days: ptr(1), Class: c.class}}}}}
+			must(t, w.Configs.PutLifecycle(ctx, alice, "bkt", conf))
+			w.pass()
+			res, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "small"})
+			must(t, err)
+			if res.StorageClass != c.want {
+				t.Errorf("%s: %q, want %q", name, res.StorageClass, c.want)
+			}
 		}
-	}
+	})
 }

@@ -3,6 +3,7 @@ package object_test
 import (
 	"bytes"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -174,14 +175,16 @@ func TestGovernanceBypass(t *testing.T) {
 }
 
 func TestRetentionEnds(t *testing.T) {
-	w := lockWorld(t)
-	v := w.putLocked("key", lockedBy(object.LockCompliance, 2*time.Second))
-	wantErr(t, w.deleteVersion("key", v, true), errs.Denied, object.AccessDenied)
-	time.Sleep(2100 * time.Millisecond)
-	if r, err := w.Retention(ctx, alice, "lck", "key", v); err != nil || r.Mode != object.LockCompliance {
-		t.Errorf("%+v %v", r, err)
-	}
-	must(t, w.deleteVersion("key", v, false))
+	synctest.Test(t, func(t *testing.T) {
+		w := lockWorld(t)
+		v := w.putLocked("key", lockedBy(object.LockCompliance, 2*time.Second))
+		wantErr(t, w.deleteVersion("key", v, true), errs.Denied, object.AccessDenied)
+		time.Sleep(2100 * time.Millisecond)
+		if r, err := w.Retention(ctx, alice, "lck", "key", v); err != nil || r.Mode != object.LockCompliance {
+			t.Errorf("%+v %v", r, err)
+		}
+		must(t, w.deleteVersion("key", v, false))
+	})
 }
 
 func TestDefaultRetention(t *testing.T) {

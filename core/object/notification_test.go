@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -109,123 +110,127 @@ func target(id string, events ...string) bucketconfig.NotificationTarget {
 }
 
 func TestNotifications(t *testing.T) {
-	w, p := notifyWorld(t)
-	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
-	must(t, err)
-	all := target("all", "s3:ObjectCreated:*", "s3:ObjectRemoved:*", "s3:ObjectTagging:*", "s3:ObjectRestore:*", "s3:ObjectRetention:Put")
-	all.Suffix = ptr("k")
-	logs := target("logs", "s3:ObjectCreated:Put")
-	logs.ARN, logs.Prefix, logs.Suffix = hookARN+"2", ptr("logs/"), ptr(".txt")
-	must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{all, logs}}, false))
-	wantList(t, p.wait(t, 2), "s3:TestEvent", "2s3:TestEvent")
+	synctest.Test(t, func(t *testing.T) {
+		w, p := notifyWorld(t)
+		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
+		must(t, err)
+		all := target("all", "s3:ObjectCreated:*", "s3:ObjectRemoved:*", "s3:ObjectTagging:*", "s3:ObjectRestore:*", "s3:ObjectRetention:Put")
+		all.Suffix = ptr("k")
+		logs := target("logs", "s3:ObjectCreated:Put")
+		logs.ARN, logs.Prefix, logs.Suffix = hookARN+"2", ptr("logs/"), ptr(".txt")
+		must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{all, logs}}, false))
+		wantList(t, p.wait(t, 2), "s3:TestEvent", "2s3:TestEvent")
 
-	w.put("bkt", "a b&k", []byte("12345"))
-	w.put("bkt", "logs/x.txt", nil)
-	w.put("bkt", "logs/x.csv", nil)
-	_, err = w.PutTagging(ctx, alice, "bkt", "a b&k", "", []tagging.Tag{{Key: "a", Value: "b"}})
-	must(t, err)
-	_, err = w.DeleteTagging(ctx, alice, "bkt", "a b&k", "")
-	must(t, err)
-	must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "bkt", Key: "a b&k", Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}}))
-	_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "a b&k", Bucket: "bkt", Key: "copy.k"})
-	must(t, err)
-	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp.k"})
-	must(t, err)
-	part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("123")), Size: 3})
-	must(t, err)
-	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
-	must(t, err)
-	del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k"})
-	must(t, err)
-	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k", VersionID: del.VersionID})
-	must(t, err)
-	_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "cold.k", Body: bytes.NewReader(nil), StorageClass: "GLACIER"})
-	must(t, err)
-	_, err = w.RestoreObject(ctx, alice, &object.RestoreInput{Bucket: "bkt", Key: "cold.k", Days: 1})
-	must(t, err)
+		w.put("bkt", "a b&k", []byte("12345"))
+		w.put("bkt", "logs/x.txt", nil)
+		w.put("bkt", "logs/x.csv", nil)
+		_, err = w.PutTagging(ctx, alice, "bkt", "a b&k", "", []tagging.Tag{{Key: "a", Value: "b"}})
+		must(t, err)
+		_, err = w.DeleteTagging(ctx, alice, "bkt", "a b&k", "")
+		must(t, err)
+		must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "bkt", Key: "a b&k", Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}}))
+		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "a b&k", Bucket: "bkt", Key: "copy.k"})
+		must(t, err)
+		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp.k"})
+		must(t, err)
+		part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("123")), Size: 3})
+		must(t, err)
+		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+		must(t, err)
+		del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k"})
+		must(t, err)
+		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k", VersionID: del.VersionID})
+		must(t, err)
+		_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "cold.k", Body: bytes.NewReader(nil), StorageClass: "GLACIER"})
+		must(t, err)
+		_, err = w.RestoreObject(ctx, alice, &object.RestoreInput{Bucket: "bkt", Key: "cold.k", Days: 1})
+		must(t, err)
 
-	var queue []string
-	for _, m := range p.wait(t, 14)[2:] {
-		if m == "logs ObjectCreated:Put logs/x.txt 0 version" {
-			continue // from another queue, whose position is not defined
+		var queue []string
+		for _, m := range p.wait(t, 14)[2:] {
+			if m == "logs ObjectCreated:Put logs/x.txt 0 version" {
+				continue // from another queue, whose position is not defined
+			}
+			queue = append(queue, m)
 		}
-		queue = append(queue, m)
-	}
-	wantList(t, queue,
-		"all ObjectCreated:Put a+b%26k 5 version", "all ObjectTagging:Put a+b%26k version", "all ObjectTagging:Delete a+b%26k version", "all ObjectRetention:Put a+b%26k version",
-		"all ObjectCreated:Copy copy.k 5 version", "all ObjectCreated:CompleteMultipartUpload mp.k 3 version",
-		"all ObjectRemoved:DeleteMarkerCreated mp.k version", "all ObjectRemoved:Delete mp.k version",
-		"all ObjectCreated:Put cold.k 0 version", "all ObjectRestore:Post cold.k 0 version", "all ObjectRestore:Completed cold.k 0 version")
+		wantList(t, queue,
+			"all ObjectCreated:Put a+b%26k 5 version", "all ObjectTagging:Put a+b%26k version", "all ObjectTagging:Delete a+b%26k version", "all ObjectRetention:Put a+b%26k version",
+			"all ObjectCreated:Copy copy.k 5 version", "all ObjectCreated:CompleteMultipartUpload mp.k 3 version",
+			"all ObjectRemoved:DeleteMarkerCreated mp.k version", "all ObjectRemoved:Delete mp.k version",
+			"all ObjectCreated:Put cold.k 0 version", "all ObjectRestore:Post cold.k 0 version", "all ObjectRestore:Completed cold.k 0 version")
 
-	// The sequencers of a key's events define their order, even if the events are received in another order.
-	last, ordered := "", 0
-	p.mu.Lock()
-	for _, o := range p.order {
-		if !strings.Contains(o, " mp.k ") {
-			continue
+		// The sequencers of a key's events define their order, even if the events are received in another order.
+		last, ordered := "", 0
+		p.mu.Lock()
+		for _, o := range p.order {
+			if !strings.Contains(o, " mp.k ") {
+				continue
+			}
+			if at := o[strings.LastIndexByte(o, ' ')+1:]; at <= last {
+				t.Errorf("%q comes not after %s", o, last)
+			} else {
+				last, ordered = at, ordered+1
+			}
 		}
-		if at := o[strings.LastIndexByte(o, ' ')+1:]; at <= last {
-			t.Errorf("%q comes not after %s", o, last)
-		} else {
-			last, ordered = at, ordered+1
+		p.mu.Unlock()
+		if ordered != 3 {
+			t.Errorf("%d events of the key have a sequencer", ordered)
 		}
-	}
-	p.mu.Unlock()
-	if ordered != 3 {
-		t.Errorf("%d events of the key have a sequencer", ordered)
-	}
 
-	// Without a target, no messages are sent.
-	must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{}, false))
-	w.put("bkt", "silent.k", nil)
-	time.Sleep(50 * time.Millisecond)
-	if got := p.wait(t, 14); len(got) != 14 {
-		t.Errorf("%q", got[14:])
-	}
+		// Without a target, no messages are sent.
+		must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{}, false))
+		w.put("bkt", "silent.k", nil)
+		time.Sleep(50 * time.Millisecond)
+		if got := p.wait(t, 14); len(got) != 14 {
+			t.Errorf("%q", got[14:])
+		}
+	})
 }
 
 // TestNotificationsSurvive checks that no messages are lost if a receiver is down or the server restarts, and that a queue
 // does not wait for another one.
 func TestNotificationsSurvive(t *testing.T) {
-	w, p := notifyWorld(t)
-	w.bucket("bkt")
-	must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("q", "s3:ObjectCreated:*", "s3:LifecycleExpiration:*")}}, true))
-	p.setDown(true)
-	for i := range 100 {
-		w.put("bkt", fmt.Sprintf("k%03d", i), nil)
-	}
-	must(t, w.Service.Close())
-	p.setDown(false)
-	var err error
-	w.Service, err = object.Open(ctx, w.cfg)
-	must(t, err)
-	got := p.wait(t, 100)
-	for i := range 100 {
-		if want := fmt.Sprintf("q ObjectCreated:Put k%03d 0", i); got[i] != want {
-			t.Fatalf("message %d: %q, want %q", i, got[i], want)
+	synctest.Test(t, func(t *testing.T) {
+		w, p := notifyWorld(t)
+		w.bucket("bkt")
+		must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("q", "s3:ObjectCreated:*", "s3:LifecycleExpiration:*")}}, true))
+		p.setDown(true)
+		for i := range 100 {
+			w.put("bkt", fmt.Sprintf("k%03d", i), nil)
 		}
-	}
-	// Lifecycle rules also cause notifications.
-	past := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
-	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Date: &past}})
-	_, err = w.Lifecycle.RunOnce(ctx)
-	must(t, err)
-	got = p.wait(t, 200)
-	if got[100] != "q LifecycleExpiration:Delete k000" {
-		t.Errorf("%q", got[100])
-	}
-	// Messages that have not been delivered are deleted with their bucket.
-	p.setDown(true)
-	w.put("bkt", "last", nil)
-	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "last"})
-	must(t, err)
-	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
-	time.Sleep(time.Second) // an attempt that is already running may still succeed, which is correct
-	p.setDown(false)
-	time.Sleep(1500 * time.Millisecond)
-	if got := p.wait(t, 200); len(got) != 200 {
-		t.Errorf("%q", got[200:])
-	}
+		must(t, w.Service.Close())
+		p.setDown(false)
+		var err error
+		w.Service, err = object.Open(ctx, w.cfg)
+		must(t, err)
+		got := p.wait(t, 100)
+		for i := range 100 {
+			if want := fmt.Sprintf("q ObjectCreated:Put k%03d 0", i); got[i] != want {
+				t.Fatalf("message %d: %q, want %q", i, got[i], want)
+			}
+		}
+		// Lifecycle rules also cause notifications.
+		past := time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
+		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Date: &past}})
+		_, err = w.Lifecycle.RunOnce(ctx)
+		must(t, err)
+		got = p.wait(t, 200)
+		if got[100] != "q LifecycleExpiration:Delete k000" {
+			t.Errorf("%q", got[100])
+		}
+		// Messages that have not been delivered are deleted with their bucket.
+		p.setDown(true)
+		w.put("bkt", "last", nil)
+		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "last"})
+		must(t, err)
+		must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+		time.Sleep(time.Second) // an attempt that is already running may still succeed, which is correct
+		p.setDown(false)
+		time.Sleep(1500 * time.Millisecond)
+		if got := p.wait(t, 200); len(got) != 200 {
+			t.Errorf("%q", got[200:])
+		}
+	})
 }
 
 func TestNotificationRefusals(t *testing.T) {

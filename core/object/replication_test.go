@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -124,119 +125,123 @@ func (w *world) status(key string, want object.ReplicationStatus) *object.GetRes
 }
 
 func TestReplicationHere(t *testing.T) {
-	w, _ := replicationWorld(t)
-	w.put("src", "before", []byte("x"))
-	w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Class: "STANDARD_IA", Markers: ptr(true)})
-	if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "before"}); err != nil || h.Replication != object.ReplicationNone {
-		t.Errorf("%+v %v", h, err)
-	}
-	large := body(7, 300<<10)
-	res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "k", Body: bytes.NewReader(large), Size: int64(len(large)),
-		Metadata: []object.Meta{{Name: "a", Value: "b"}}, Tags: []tagging.Tag{{Key: "t", Value: "u"}}, Headers: object.Headers{ContentType: "text/x"}})
-	must(t, err)
-	h := w.status("k", object.ReplicationCompleted)
-	got := w.wantBody("dst", "k", res.VersionID, large)
-	if got.Replication != object.ReplicationReplica || got.VersionID != res.VersionID || !got.LastModified.Equal(h.LastModified) || got.StorageClass != "STANDARD_IA" ||
-		got.ETag != h.ETag || len(got.Metadata) != 1 || len(got.Tags) != 1 || got.Headers.ContentType != "text/x" {
-		t.Errorf("%+v", got.Info)
-	}
-	// Changed tags are replicated without a new version.
-	_, err = w.PutTagging(ctx, alice, "src", "k", "", []tagging.Tag{{Key: "new", Value: "tag"}})
-	must(t, err)
-	w.status("k", object.ReplicationCompleted)
-	if tags, _, err := w.Tagging(ctx, alice, "dst", "k", ""); err != nil || len(tags) != 1 || tags[0].Key != "new" {
-		t.Errorf("%v %v", tags, err)
-	}
-	// Archived objects are replicated without a restore.
-	_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "cold", Body: bytes.NewReader([]byte("cold")), Size: 4, StorageClass: "GLACIER"})
-	must(t, err)
-	w.status("cold", object.ReplicationCompleted)
-	w.wantBody("dst", "cold", "", []byte("cold")) // readable, because the replica has the storage class of the rule
-	// Uploads and copies are replicated too, and many writes of the same keys in the right order.
-	for i := range 100 {
-		w.put("src", fmt.Sprintf("n%02d", i%10), []byte(fmt.Sprint(i)))
-	}
-	_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "src", SrcKey: "k", Bucket: "src", Key: "copy"})
-	must(t, err)
-	w.status("copy", object.ReplicationCompleted)
-	for i := range 10 {
-		w.wantBody("dst", fmt.Sprintf("n%02d", i), "", []byte(fmt.Sprint(90+i)))
-	}
-	// A delete marker is replicated, but not the deletion of a version.
-	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "k"})
-	must(t, err)
-	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		if _, _, err := w.get("dst", "k", ""); err != nil {
-			wantErr(t, err, errs.NotFound, object.MarkerNotFound)
-			break
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := replicationWorld(t)
+		w.put("src", "before", []byte("x"))
+		w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Class: "STANDARD_IA", Markers: ptr(true)})
+		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "before"}); err != nil || h.Replication != object.ReplicationNone {
+			t.Errorf("%+v %v", h, err)
 		}
-		if time.Now().After(deadline) {
-			t.Fatal("the marker does not come")
+		large := body(7, 300<<10)
+		res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "k", Body: bytes.NewReader(large), Size: int64(len(large)),
+			Metadata: []object.Meta{{Name: "a", Value: "b"}}, Tags: []tagging.Tag{{Key: "t", Value: "u"}}, Headers: object.Headers{ContentType: "text/x"}})
+		must(t, err)
+		h := w.status("k", object.ReplicationCompleted)
+		got := w.wantBody("dst", "k", res.VersionID, large)
+		if got.Replication != object.ReplicationReplica || got.VersionID != res.VersionID || !got.LastModified.Equal(h.LastModified) || got.StorageClass != "STANDARD_IA" ||
+			got.ETag != h.ETag || len(got.Metadata) != 1 || len(got.Tags) != 1 || got.Headers.ContentType != "text/x" {
+			t.Errorf("%+v", got.Info)
 		}
-	}
-	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "k", VersionID: res.VersionID})
-	must(t, err)
-	w.wantBody("dst", "k", res.VersionID, large)
-	if left := w.collect(time.Hour); left == 0 {
-		t.Error("no blobs left")
-	}
-	w.wantBody("dst", "k", res.VersionID, large)
+		// Changed tags are replicated without a new version.
+		_, err = w.PutTagging(ctx, alice, "src", "k", "", []tagging.Tag{{Key: "new", Value: "tag"}})
+		must(t, err)
+		w.status("k", object.ReplicationCompleted)
+		if tags, _, err := w.Tagging(ctx, alice, "dst", "k", ""); err != nil || len(tags) != 1 || tags[0].Key != "new" {
+			t.Errorf("%v %v", tags, err)
+		}
+		// Archived objects are replicated without a restore.
+		_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "cold", Body: bytes.NewReader([]byte("cold")), Size: 4, StorageClass: "GLACIER"})
+		must(t, err)
+		w.status("cold", object.ReplicationCompleted)
+		w.wantBody("dst", "cold", "", []byte("cold")) // readable, because the replica has the storage class of the rule
+		// Uploads and copies are replicated too, and many writes of the same keys in the right order.
+		for i := range 100 {
+			w.put("src", fmt.Sprintf("n%02d", i%10), []byte(fmt.Sprint(i)))
+		}
+		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "src", SrcKey: "k", Bucket: "src", Key: "copy"})
+		must(t, err)
+		w.status("copy", object.ReplicationCompleted)
+		for i := range 10 {
+			w.wantBody("dst", fmt.Sprintf("n%02d", i), "", []byte(fmt.Sprint(90+i)))
+		}
+		// A delete marker is replicated, but not the deletion of a version.
+		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "k"})
+		must(t, err)
+		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+			if _, _, err := w.get("dst", "k", ""); err != nil {
+				wantErr(t, err, errs.NotFound, object.MarkerNotFound)
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatal("the marker does not come")
+			}
+		}
+		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "k", VersionID: res.VersionID})
+		must(t, err)
+		w.wantBody("dst", "k", res.VersionID, large)
+		if left := w.collect(time.Hour); left == 0 {
+			t.Error("no blobs left")
+		}
+		w.wantBody("dst", "k", res.VersionID, large)
+	})
 }
 
 func TestReplicationAway(t *testing.T) {
-	w, f := replicationWorld(t)
-	f.set(errDown)
-	w.replicate(
-		bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::away", Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Markers: ptr(true)},
-		bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Filter: &bucketconfig.Filter{Prefix: ptr("a/b/")}, Class: "GLACIER_IR"},
-		bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Class: "ONEZONE_IA", Priority: ptr(0)})
-	w.put("src", "other", nil)
-	w.put("src", "a/b/1", []byte("123"))
-	time.Sleep(50 * time.Millisecond)
-	if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "a/b/1"}); err != nil || h.Replication != object.ReplicationPending {
-		t.Errorf("%+v %v", h, err)
-	}
-	// The other destination already has the object, with the storage class of the rule with the higher priority.
-	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "dst", Key: "a/b/1"}); err == nil {
-			if h.StorageClass != "GLACIER_IR" {
-				t.Errorf("%+v", h)
+	synctest.Test(t, func(t *testing.T) {
+		w, f := replicationWorld(t)
+		f.set(errDown)
+		w.replicate(
+			bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::away", Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Markers: ptr(true)},
+			bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Filter: &bucketconfig.Filter{Prefix: ptr("a/b/")}, Class: "GLACIER_IR"},
+			bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Class: "ONEZONE_IA", Priority: ptr(0)})
+		w.put("src", "other", nil)
+		w.put("src", "a/b/1", []byte("123"))
+		time.Sleep(50 * time.Millisecond)
+		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "a/b/1"}); err != nil || h.Replication != object.ReplicationPending {
+			t.Errorf("%+v %v", h, err)
+		}
+		// The other destination already has the object, with the storage class of the rule with the higher priority.
+		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+			if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "dst", Key: "a/b/1"}); err == nil {
+				if h.StorageClass != "GLACIER_IR" {
+					t.Errorf("%+v", h)
+				}
+				break
 			}
-			break
+			if time.Now().After(deadline) {
+				t.Fatal("one destination waits for another")
+			}
 		}
-		if time.Now().After(deadline) {
-			t.Fatal("one destination waits for another")
+		// A restart does not lose pending replications.
+		must(t, w.Service.Close())
+		f.set(nil)
+		var err error
+		w.Service, err = object.Open(ctx, w.cfg)
+		must(t, err)
+		w.status("a/b/1", object.ReplicationCompleted)
+		_, err = w.PutTagging(ctx, alice, "src", "a/b/1", "", []tagging.Tag{{Key: "k", Value: "v"}})
+		must(t, err)
+		w.status("a/b/1", object.ReplicationCompleted)
+		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "a/b/1"})
+		must(t, err)
+		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
+			f.mu.Lock()
+			log := slices.Clone(f.log)
+			f.mu.Unlock()
+			if len(log) == 3 {
+				wantList(t, log, "put away/a/b/1 3 map[] [] STANDARD", "tag away/a/b/1 [{k v}]", "delete away/a/b/1")
+				break
+			}
+			if time.Now().After(deadline) {
+				t.Fatalf("%q", log)
+			}
 		}
-	}
-	// A restart does not lose pending replications.
-	must(t, w.Service.Close())
-	f.set(nil)
-	var err error
-	w.Service, err = object.Open(ctx, w.cfg)
-	must(t, err)
-	w.status("a/b/1", object.ReplicationCompleted)
-	_, err = w.PutTagging(ctx, alice, "src", "a/b/1", "", []tagging.Tag{{Key: "k", Value: "v"}})
-	must(t, err)
-	w.status("a/b/1", object.ReplicationCompleted)
-	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "a/b/1"})
-	must(t, err)
-	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		f.mu.Lock()
-		log := slices.Clone(f.log)
-		f.mu.Unlock()
-		if len(log) == 3 {
-			wantList(t, log, "put away/a/b/1 3 map[] [] STANDARD", "tag away/a/b/1 [{k v}]", "delete away/a/b/1")
-			break
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("%q", log)
-		}
-	}
-	// If the destination refuses an object permanently, the replication fails.
-	f.set(fmt.Errorf("%w: no", replication.ErrRefused))
-	w.put("src", "a/2", nil)
-	w.status("a/2", object.ReplicationFailed)
-	w.status("other", object.ReplicationNone)
+		// If the destination refuses an object permanently, the replication fails.
+		f.set(fmt.Errorf("%w: no", replication.ErrRefused))
+		w.put("src", "a/2", nil)
+		w.status("a/2", object.ReplicationFailed)
+		w.status("other", object.ReplicationNone)
+	})
 }
 
 func TestReplicationRefusals(t *testing.T) {
