@@ -9,7 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
@@ -145,7 +145,7 @@ type resource struct {
 
 	// Of a volume or a network interface that the request makes:
 	prefix  string          // of its parameters
-	mapping compute.Mapping // what the image says of it
+	mapping records.Mapping // what the image says of it
 }
 
 // arn returns the ARN of a resource. The ARNs of images and snapshots contain no account, because they can be shared.

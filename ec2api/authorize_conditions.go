@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
@@ -137,7 +138,7 @@ func (s *Server) resourceFacts(ctx context.Context, c *Call, tagsOf func(id stri
 	case "instance":
 		s.instanceFacts(ctx, c, r.id, set)
 	case "image":
-		if img, err := s.cfg.Compute.Image(ctx, c.Account(), r.id); c.found(err) {
+		if img, err := s.cfg.Images.Image(ctx, c.Account(), r.id); c.found(err) {
 			set("owner", append(nonEmpty(img.Alias), img.Account)...)
 			set("public", strconv.FormatBool(img.Public))
 			set("imageid", img.ID)
@@ -231,13 +232,13 @@ func (s *Server) instanceFacts(ctx context.Context, c *Call, id string, set func
 		set("instanceprofile", s.requestedProfile(ctx, c))
 		set("availabilityzone", s.placementZone(c))
 		set("ebsoptimized", strings.ToLower(cmp.Or(c.first("EbsOptimized"), "false")))
-		m := compute.MetadataOptions{
+		m := records.MetadataOptions{
 			Tokens: c.first("MetadataOptions.HttpTokens"), Endpoint: c.first("MetadataOptions.HttpEndpoint"),
 			Tags: c.first("MetadataOptions.InstanceMetadataTags"),
 		}
 		// The launch itself fails for a bad number or image.
 		m.HopLimit, _ = strconv.Atoi(c.first("MetadataOptions.HttpPutResponseHopLimit"))
-		img, err := s.cfg.Compute.Image(ctx, c.Account(), c.first("ImageId"))
+		img, err := s.cfg.Images.Image(ctx, c.Account(), c.first("ImageId"))
 		c.found(err)
 		metadataFacts(m.OrDefault(img), set)
 		return
@@ -257,7 +258,7 @@ func (s *Server) instanceFacts(ctx context.Context, c *Call, id string, set func
 	metadataFacts(i.Metadata, set)
 }
 
-func metadataFacts(m compute.MetadataOptions, set func(string, ...string)) {
+func metadataFacts(m records.MetadataOptions, set func(string, ...string)) {
 	set("instancemetadatatags", cmp.Or(m.Tags, "disabled"))
 	set("metadatahttptokens", m.Tokens)
 	set("metadatahttpendpoint", m.Endpoint)

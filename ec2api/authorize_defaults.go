@@ -29,7 +29,7 @@ func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, i
 		if err != nil {
 			return unlessAbsent(err)
 		}
-		for _, id := range append(nonEmpty(v.Instance), v.Others...) {
+		for _, id := range append(nonEmpty(v.Instance), v.OtherInstances...) {
 			add("instance", id)
 		}
 	}

@@ -9,14 +9,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
 // launchedVolumes returns the volumes of a launch: those of the request, and the others of the image.
 func (s *Server) launchedVolumes(ctx context.Context, c *Call) (all []resource) {
-	ofImage := map[string]compute.Mapping{}
-	if img, err := s.cfg.Compute.Image(ctx, c.Account(), c.form.Get("ImageId")); c.found(err) {
+	ofImage := map[string]records.Mapping{}
+	if img, err := s.cfg.Images.Image(ctx, c.Account(), c.form.Get("ImageId")); c.found(err) {
 		for _, m := range img.Mappings() {
 			if m.Virtual == "" {
 				ofImage[m.Device] = m
@@ -41,7 +41,7 @@ func (s *Server) launchedVolumes(ctx context.Context, c *Call) (all []resource) 
 
 // volumeFacts sets the condition keys of a volume that exists, or that the request makes.
 func (s *Server) volumeFacts(ctx context.Context, c *Call, r *resource, set func(string, ...string)) (err error) {
-	var m compute.Mapping
+	var m records.Mapping
 	if r.id == "*" {
 		m, err = s.requestedVolume(ctx, c, r)
 		set("availabilityzone", s.placementZone(c))
@@ -51,7 +51,7 @@ func (s *Server) volumeFacts(ctx context.Context, c *Call, r *resource, set func
 		if err != nil {
 			return unlessAbsent(err)
 		}
-		m = compute.Mapping{Snapshot: v.Snapshot, SizeGiB: v.SizeGiB, Type: v.Type, IOPS: v.IOPS, Throughput: v.Throughput, Encrypted: v.Key.Encrypted()}
+		m = records.Mapping{Snapshot: v.Snapshot, SizeGiB: v.SizeGiB, Type: v.Type, IOPS: v.IOPS, Throughput: v.Throughput, Encrypted: v.Key.Encrypted()}
 		set("volumeid", v.ID)
 		set("availabilityzone", v.Zone)
 		set("kmskeyid", v.Key.ARN)
@@ -71,7 +71,7 @@ func (s *Server) volumeFacts(ctx context.Context, c *Call, r *resource, set func
 
 // requestedVolume returns what a new volume will be. What the request leaves out comes from the image, the snapshot and the
 // settings of the account.
-func (s *Server) requestedVolume(ctx context.Context, c *Call, r *resource) (compute.Mapping, error) {
+func (s *Server) requestedVolume(ctx context.Context, c *Call, r *resource) (records.Mapping, error) {
 	text := func(name string) string { return cmp.Or(c.form.Values(r.prefix + name)...) }
 	number := func(name string) int {
 		n, _ := strconv.Atoi(text(name)) // the decoder refuses what is no number
@@ -80,7 +80,7 @@ func (s *Server) requestedVolume(ctx context.Context, c *Call, r *resource) (com
 	m := r.mapping
 	if id := text("SnapshotId"); id != "" && id != m.Snapshot {
 		m.Snapshot, m.Encrypted = id, false
-		if p, err := s.cfg.Compute.Snapshot(ctx, c.Account(), id); err == nil {
+		if p, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), id); err == nil {
 			m.SizeGiB, m.Encrypted = max(m.SizeGiB, p.SizeGiB), p.Key.Encrypted()
 		} else if unlessAbsent(err) != nil {
 			return m, err
@@ -112,7 +112,7 @@ func (s *Server) snapshotFacts(ctx context.Context, c *Call, id string, set func
 			set(strings.ToLower(verb+"/"+key), values...)
 		}
 	}
-	p, err := s.cfg.Compute.Snapshot(ctx, c.Account(), id)
+	p, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), id)
 	if err != nil {
 		return unlessAbsent(err)
 	}

@@ -5,6 +5,10 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/hosting"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/recyclebin"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/keypair"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
@@ -17,7 +21,12 @@ type Config struct {
 	awshttp.Config
 	Tags    *tags.Service
 	Network *network.Service
-	Compute *compute.Service
+
+	Compute    *compute.Service
+	Snapshots  *snapshot.Service
+	Images     *image.Service
+	RecycleBin *recyclebin.Service
+	Hosting    *hosting.Service
 
 	KeyPairs  *keypair.Service
 	Templates *launchtemplate.Service

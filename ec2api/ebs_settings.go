@@ -5,7 +5,8 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
@@ -19,20 +20,20 @@ func (s *Server) getEbsEncryptionByDefault(ctx context.Context, c *Call, _ *mode
 
 // enableEbsEncryptionByDefault has all new volumes and copies of snapshots encrypted.
 func (s *Server) enableEbsEncryptionByDefault(ctx context.Context, c *Call, _ *model.EnableEbsEncryptionByDefaultRequest) (*model.EnableEbsEncryptionByDefaultResult, error) {
-	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *compute.Settings) { all.Encrypt = true })
+	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.Encrypt = true })
 	return &model.EnableEbsEncryptionByDefaultResult{EbsEncryptionByDefault: new(true)}, err
 }
 
 // disableEbsEncryptionByDefault leaves encryption to each request.
 func (s *Server) disableEbsEncryptionByDefault(ctx context.Context, c *Call, _ *model.DisableEbsEncryptionByDefaultRequest) (*model.DisableEbsEncryptionByDefaultResult, error) {
-	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *compute.Settings) { all.Encrypt = false })
+	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.Encrypt = false })
 	return &model.DisableEbsEncryptionByDefaultResult{EbsEncryptionByDefault: new(false)}, err
 }
 
 // getEbsDefaultKmsKeyID returns the key for requests that name none.
 func (s *Server) getEbsDefaultKmsKeyID(ctx context.Context, c *Call, _ *model.GetEbsDefaultKmsKeyIdRequest) (*model.GetEbsDefaultKmsKeyIdResult, error) {
 	all, err := s.cfg.Compute.Settings(ctx, c.Account())
-	return &model.GetEbsDefaultKmsKeyIdResult{KmsKeyId: new(cmp.Or(all.Key, compute.DefaultKey))}, err
+	return &model.GetEbsDefaultKmsKeyIdResult{KmsKeyId: new(cmp.Or(all.Key, volumekey.DefaultKey))}, err
 }
 
 // modifyEbsDefaultKmsKeyID chooses the key for requests that name none.
@@ -43,8 +44,8 @@ func (s *Server) modifyEbsDefaultKmsKeyID(ctx context.Context, c *Call, in *mode
 
 // resetEbsDefaultKmsKeyID goes back to the managed key.
 func (s *Server) resetEbsDefaultKmsKeyID(ctx context.Context, c *Call, _ *model.ResetEbsDefaultKmsKeyIdRequest) (*model.ResetEbsDefaultKmsKeyIdResult, error) {
-	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *compute.Settings) { all.Key = "" })
-	return &model.ResetEbsDefaultKmsKeyIdResult{KmsKeyId: new(compute.DefaultKey)}, err
+	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.Key = "" })
+	return &model.ResetEbsDefaultKmsKeyIdResult{KmsKeyId: new(volumekey.DefaultKey)}, err
 }
 
 // getSnapshotBlockPublicAccessState returns whether snapshots can be public.
@@ -58,13 +59,13 @@ func (s *Server) enableSnapshotBlockPublicAccess(ctx context.Context, c *Call, i
 	if model.Val(in.State) == unblocked {
 		return nil, queryerr.Value("state", unblocked)
 	}
-	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *compute.Settings) { all.BlockSnapshots = model.Val(in.State) })
+	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.BlockSnapshots = model.Val(in.State) })
 	return &model.EnableSnapshotBlockPublicAccessResult{State: in.State}, err
 }
 
 // disableSnapshotBlockPublicAccess allows public snapshots.
 func (s *Server) disableSnapshotBlockPublicAccess(ctx context.Context, c *Call, _ *model.DisableSnapshotBlockPublicAccessRequest) (*model.DisableSnapshotBlockPublicAccessResult, error) {
-	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *compute.Settings) { all.BlockSnapshots = "" })
+	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.BlockSnapshots = "" })
 	return &model.DisableSnapshotBlockPublicAccessResult{State: new(unblocked)}, err
 }
 
@@ -80,12 +81,12 @@ func (s *Server) getImageBlockPublicAccessState(ctx context.Context, c *Call, _ 
 
 // enableImageBlockPublicAccess keeps images from becoming public.
 func (s *Server) enableImageBlockPublicAccess(ctx context.Context, c *Call, in *model.EnableImageBlockPublicAccessRequest) (*model.EnableImageBlockPublicAccessResult, error) {
-	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *compute.Settings) { all.BlockImages = true })
+	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.BlockImages = true })
 	return &model.EnableImageBlockPublicAccessResult{ImageBlockPublicAccessState: in.ImageBlockPublicAccessState}, err
 }
 
 // disableImageBlockPublicAccess allows public images.
 func (s *Server) disableImageBlockPublicAccess(ctx context.Context, c *Call, _ *model.DisableImageBlockPublicAccessRequest) (*model.DisableImageBlockPublicAccessResult, error) {
-	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *compute.Settings) { all.BlockImages = false })
+	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.BlockImages = false })
 	return &model.DisableImageBlockPublicAccessResult{ImageBlockPublicAccessState: new(unblocked)}, err
 }

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -17,7 +17,7 @@ import (
 // exportImage starts a task that writes the disk of an image to a bucket.
 func (s *Server) exportImage(ctx context.Context, c *Call, in *model.ExportImageRequest) (*model.ExportImageResult, error) {
 	to := model.Val(in.S3ExportLocation)
-	t := &compute.Export{
+	t := &records.Export{
 		Image: model.Val(in.ImageId), Description: model.Val(in.Description), Format: strings.ToLower(model.Val(in.DiskImageFormat)),
 		Bucket: model.Val(to.S3Bucket), Prefix: model.Val(to.S3Prefix),
 	}
@@ -29,7 +29,7 @@ func (s *Server) exportImage(ctx context.Context, c *Call, in *model.ExportImage
 	if err != nil {
 		return nil, err
 	}
-	if err := s.cfg.Compute.Export(ctx, who, t, c.Token(), tagged); err != nil {
+	if err := s.cfg.Images.Export(ctx, who, t, c.Token(), tagged); err != nil {
 		return nil, err
 	}
 	x := encodeExport(t, tagged)
@@ -39,12 +39,12 @@ func (s *Server) exportImage(ctx context.Context, c *Call, in *model.ExportImage
 	}, nil
 }
 
-func encodeExport(t *compute.Export, tagged tags.Set) model.ExportImageTask {
+func encodeExport(t *records.Export, tagged tags.Set) model.ExportImageTask {
 	out := model.ExportImageTask{
 		Description: orNil(t.Description), ExportImageTaskId: new(t.ID), ImageId: new(t.Image), Status: new(t.Status), StatusMessage: orNil(t.Message),
 		S3ExportLocation: &model.ExportTaskS3Location{S3Bucket: new(t.Bucket), S3Prefix: orNil(t.Prefix)}, Tags: encodeTags(tagged),
 	}
-	if t.Status == compute.ImportActive {
+	if t.Status == records.ImportActive {
 		out.Progress, out.StatusMessage = new(strconv.Itoa(t.Progress)), new("converting")
 	}
 	return out
@@ -57,7 +57,7 @@ var exportFilters = filter.Set[model.ExportImageTask]{
 
 // describeExportImageTasks lists the tasks of ExportImage.
 func (s *Server) describeExportImageTasks(ctx context.Context, c *Call, in *model.DescribeExportImageTasksRequest) (*model.DescribeExportImageTasksResult, error) {
-	all, tagged, err := s.cfg.Compute.Exports(ctx, c.Account(), ids.ExportImageTask)
+	all, tagged, err := s.cfg.Images.Exports(ctx, c.Account(), ids.ExportImageTask)
 	if err != nil {
 		return nil, err
 	}
@@ -78,12 +78,12 @@ func (s *Server) cancelExportTask(ctx context.Context, c *Call, in *model.Cancel
 	if err := checkIDs(ids.ExportImageTask, id); err != nil {
 		return nil, err
 	}
-	return done(s.cfg.Compute.CancelExport(ctx, c.Account(), id))
+	return done(s.cfg.Images.CancelExport(ctx, c.Account(), id))
 }
 
 // createStoreImageTask starts a task that writes a whole image to one object.
 func (s *Server) createStoreImageTask(ctx context.Context, c *Call, in *model.CreateStoreImageTaskRequest) (*model.CreateStoreImageTaskResult, error) {
-	t := &compute.Export{Image: model.Val(in.ImageId), Bucket: model.Val(in.Bucket)}
+	t := &records.Export{Image: model.Val(in.ImageId), Bucket: model.Val(in.Bucket)}
 	var given []tags.Tag
 	for _, tag := range in.S3ObjectTags {
 		given = append(given, tags.Tag{Key: model.Val(tag.Key), Value: model.Val(tag.Value)})
@@ -93,9 +93,9 @@ func (s *Server) createStoreImageTask(ctx context.Context, c *Call, in *model.Cr
 		return nil, err
 	}
 	for _, tag := range valid {
-		t.ObjectTags = append(t.ObjectTags, compute.Tag(tag))
+		t.ObjectTags = append(t.ObjectTags, records.Tag(tag))
 	}
-	err = s.cfg.Compute.Export(ctx, c.Who, t, c.Token(), nil)
+	err = s.cfg.Images.Export(ctx, c.Who, t, c.Token(), nil)
 	return &model.CreateStoreImageTaskResult{ObjectKey: new(t.Key())}, err
 }
 
@@ -105,11 +105,11 @@ var storeFilters = filter.Set[model.StoreImageTaskResult]{
 
 // describeStoreImageTasks lists the last task that stored each image.
 func (s *Server) describeStoreImageTasks(ctx context.Context, c *Call, in *model.DescribeStoreImageTasksRequest) (*model.DescribeStoreImageTasksResult, error) {
-	all, _, err := s.cfg.Compute.Exports(ctx, c.Account(), ids.Image)
+	all, _, err := s.cfg.Images.Exports(ctx, c.Account(), ids.Image)
 	if err := cmp.Or(checkIDs(ids.Image, in.ImageIds...), err); err != nil {
 		return nil, err
 	}
-	states := map[string]string{compute.ImportActive: "InProgress", compute.ImportCompleted: "Completed", compute.ImportDeleted: "Failed"}
+	states := map[string]string{records.ImportActive: "InProgress", records.ImportCompleted: "Completed", records.ImportDeleted: "Failed"}
 	items := []model.StoreImageTaskResult{}
 	for _, t := range all {
 		if len(in.ImageIds) == 0 || slices.Contains(in.ImageIds, t.Image) {
@@ -131,7 +131,7 @@ func (s *Server) createRestoreImageTask(ctx context.Context, c *Call, in *model.
 	if err != nil {
 		return nil, err
 	}
-	img, err := s.cfg.Compute.RestoreImage(ctx, c.Who, compute.Location{Bucket: model.Val(in.Bucket), Key: model.Val(in.ObjectKey)}, model.Val(in.Name), tagged)
+	img, err := s.cfg.Images.RestoreImage(ctx, c.Who, records.Location{Bucket: model.Val(in.Bucket), Key: model.Val(in.ObjectKey)}, model.Val(in.Name), tagged)
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -18,11 +18,11 @@ var fastLaunchFilters = filter.Set[fastLaunch]{Fields: filter.Fields[fastLaunch]
 // minParallelLaunches is AWS's lower limit of MaxParallelLaunches.
 const minParallelLaunches = 6
 
-func encodeFastLaunch(img *compute.Image) *fastLaunch {
+func encodeFastLaunch(img *records.Image) *fastLaunch {
 	f := img.FastLaunch
 	return &fastLaunch{
 		ImageId: &img.ID, OwnerId: &img.Account, ResourceType: new("snapshot"), State: &f.State,
-		StateTransitionReason: new(cmp.Or(f.Problem, "Client.UserInitiated")), StateTransitionTime: new(compute.Time(f.Changed)),
+		StateTransitionReason: new(cmp.Or(f.Problem, "Client.UserInitiated")), StateTransitionTime: new(records.Time(f.Changed)),
 	}
 }
 
@@ -43,7 +43,7 @@ func (s *Server) enableFastLaunch(ctx context.Context, c *Call, in *model.Enable
 		}
 		instanceType = v.Parameters["InstanceType"]
 	}
-	img, err := s.cfg.Compute.EnableFastLaunch(ctx, c.Account(), id, instanceType)
+	img, err := s.cfg.Images.EnableFastLaunch(ctx, c.Account(), id, instanceType)
 	if err != nil {
 		return nil, err
 	}
@@ -55,12 +55,12 @@ func (s *Server) disableFastLaunch(ctx context.Context, c *Call, in *model.Disab
 	if err := checkIDs(ids.Image, id); err != nil {
 		return nil, err
 	}
-	out := encodeFastLaunch(&compute.Image{ID: id, Account: c.Account(), FastLaunch: &compute.FastLaunch{State: compute.FastDisabling, Changed: c.Time.UnixMilli()}})
-	return (*model.DisableFastLaunchResult)(out), s.cfg.Compute.DisableFastLaunch(ctx, c.Account(), id)
+	out := encodeFastLaunch(&records.Image{ID: id, Account: c.Account(), FastLaunch: &records.FastLaunch{State: records.FastDisabling, Changed: c.Time.UnixMilli()}})
+	return (*model.DisableFastLaunchResult)(out), s.cfg.Images.DisableFastLaunch(ctx, c.Account(), id)
 }
 
 func (s *Server) describeFastLaunchImages(ctx context.Context, c *Call, in *model.DescribeFastLaunchImagesRequest) (*model.DescribeFastLaunchImagesResult, error) {
-	images, _, err := s.cfg.Compute.Images(ctx, c.Account())
+	images, _, err := s.cfg.Images.Images(ctx, c.Account())
 	if err != nil {
 		return nil, err
 	}

@@ -5,7 +5,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -14,7 +14,7 @@ import (
 
 type fastRestore = model.DescribeFastSnapshotRestoreSuccessItem
 
-func (s *Server) encodeFastRestore(f *compute.FastRestore) fastRestore {
+func (s *Server) encodeFastRestore(f *records.FastRestore) fastRestore {
 	out := fastRestore{
 		SnapshotId: new(f.From.Snapshot), OwnerId: new(f.From.Account), AvailabilityZone: new(f.Zone), AvailabilityZoneId: new(s.network.ZoneID(f.Zone)),
 		State: new("enabling"), StateTransitionReason: new("Client.UserInitiated"), EnablingTime: timeOrNil(f.Asked), EnabledTime: timeOrNil(f.Enabled),
@@ -45,7 +45,7 @@ func (s *Server) setFastRestores(ctx context.Context, c *Call, in *model.EnableF
 	}
 	for _, id := range in.SourceSnapshotIds {
 		for _, zone := range zones {
-			f, err := s.cfg.Compute.SetFastRestore(ctx, c.Account(), id, zone, on)
+			f, err := s.cfg.Snapshots.SetFastRestore(ctx, c.Account(), id, zone, on)
 			switch {
 			case err == nil:
 				all = append(all, s.encodeFastRestore(f))
@@ -97,7 +97,7 @@ var fastRestoreFilters = filter.Set[fastRestore]{Fields: filter.Fields[fastResto
 
 // describeFastSnapshotRestores lists the snapshots with fast restore, for each zone.
 func (s *Server) describeFastSnapshotRestores(ctx context.Context, c *Call, in *model.DescribeFastSnapshotRestoresRequest) (*model.DescribeFastSnapshotRestoresResult, error) {
-	all, err := s.cfg.Compute.FastRestores(ctx, c.Account())
+	all, err := s.cfg.Snapshots.FastRestores(ctx, c.Account())
 	if err != nil {
 		return nil, err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
@@ -53,7 +53,7 @@ func (s *Server) pruneFleets(ctx context.Context, c *Call, id string) error {
 	}
 	return s.cfg.Templates.PruneFleets(ctx, c.Account(), id, func(f *launchtemplate.Fleet) (bool, error) {
 		over := c.Time.Sub(f.Created) > fleetKept
-		err := s.cfg.Compute.EachOf(ctx, c.Account(), f.Instances, func(*compute.Instance, tags.Set) bool {
+		err := s.cfg.Compute.EachOf(ctx, c.Account(), f.Instances, func(*records.Instance, tags.Set) bool {
 			over = false
 			return false
 		})
@@ -70,8 +70,8 @@ func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.Fleet
 	if err != nil {
 		return out, nil, err
 	}
-	err = s.cfg.Compute.EachOf(ctx, c.Account(), f.Instances, func(i *compute.Instance, _ tags.Set) bool {
-		if i.State != compute.Terminated {
+	err = s.cfg.Compute.EachOf(ctx, c.Account(), f.Instances, func(i *records.Instance, _ tags.Set) bool {
+		if i.State != records.Terminated {
 			alive = append(alive, i.ID)
 		}
 		return true

@@ -9,7 +9,8 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -20,17 +21,17 @@ import (
 // imageView is an image with its form in responses.
 type imageView struct {
 	model.Image
-	core *compute.Image
+	core *records.Image
 }
 
-func encodeImage(img *compute.Image, tagged tags.Set) imageView {
+func encodeImage(img *records.Image, tagged tags.Set) imageView {
 	out := imageView{core: img}
 	location := img.Location
 	if location == "" {
 		location = img.Account + "/" + img.Name
 	}
 	out.Image = model.Image{
-		Architecture: new(img.Architecture), CreationDate: new(formatTime(compute.Time(img.Created))), ImageId: new(img.ID), ImageLocation: new(location),
+		Architecture: new(img.Architecture), CreationDate: new(formatTime(records.Time(img.Created))), ImageId: new(img.ID), ImageLocation: new(location),
 		ImageType: new("machine"), Public: new(img.Public), OwnerId: new(img.Account), PlatformDetails: new("Linux/UNIX"), UsageOperation: new("RunInstances"),
 		State: new(img.State), BlockDeviceMappings: encodeImageDisks(img), Description: orNil(img.Description), EnaSupport: new(img.ENA), Hypervisor: new("xen"),
 		ImageOwnerAlias: orNil(img.Alias), Name: new(img.Name), RootDeviceName: new(img.RootName), RootDeviceType: new("ebs"), Tags: encodeTags(tagged),
@@ -39,7 +40,7 @@ func encodeImage(img *compute.Image, tagged tags.Set) imageView {
 	out.KernelId, out.RamdiskId = orNil(img.Source.KernelID()), orNil(img.Source.RAMDiskID())
 	out.SourceImageId, out.SourceInstanceId = orNil(img.FromImage), orNil(img.FromInstance)
 	if img.Deprecated != 0 {
-		out.DeprecationTime = new(formatTime(compute.Time(img.Deprecated)))
+		out.DeprecationTime = new(formatTime(records.Time(img.Deprecated)))
 	}
 	if img.SRIOV {
 		out.SriovNetSupport = new("simple")
@@ -50,7 +51,7 @@ func encodeImage(img *compute.Image, tagged tags.Set) imageView {
 	return out
 }
 
-func encodeImageDisks(img *compute.Image) (out []model.BlockDeviceMapping) {
+func encodeImageDisks(img *records.Image) (out []model.BlockDeviceMapping) {
 	for _, m := range img.Mappings() {
 		shown := model.BlockDeviceMapping{DeviceName: new(m.Device), VirtualName: orNil(m.Virtual)}
 		if m.Virtual == "" {
@@ -115,14 +116,14 @@ var imageFilters = filter.Set[imageView]{
 }
 
 // ownedBy reports whether an image belongs to one of the owners in a request.
-func ownedBy(img *compute.Image, owners []string, account string) bool {
+func ownedBy(img *records.Image, owners []string, account string) bool {
 	return len(owners) == 0 || slices.ContainsFunc(owners, func(o string) bool {
 		return o == "self" && img.Account == account || o == img.Account || o == img.Alias && o != ""
 	})
 }
 
 // executableBy reports whether one of the users in a request has launch permission for an image.
-func executableBy(img *compute.Image, users []string, account string) bool {
+func executableBy(img *records.Image, users []string, account string) bool {
 	return len(users) == 0 || slices.ContainsFunc(users, func(u string) bool {
 		switch u {
 		case "all":
@@ -150,7 +151,7 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 	case in.SriovNetSupport != nil && *in.SriovNetSupport != "simple":
 		return nil, queryerr.Value("sriovNetSupport", *in.SriovNetSupport)
 	}
-	sp := compute.ImageSpec{
+	sp := image.ImageSpec{
 		Name: *in.Name, Description: model.Val(in.Description), Architecture: model.Val(in.Architecture), RootName: model.Val(in.RootDeviceName),
 		BootMode: model.Val(in.BootMode), IMDS: model.Val(in.ImdsSupport), ENA: model.Val(in.EnaSupport), SRIOV: in.SriovNetSupport != nil,
 		Kernel: model.Val(in.KernelId), RAMDisk: model.Val(in.RamdiskId),
@@ -163,15 +164,15 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 		return nil, err
 	}
 	disks, err := diskRequests(in.BlockDeviceMappings)
-	var img *compute.Image
+	var img *records.Image
 	switch {
 	case err != nil:
 	case in.ImageLocation != nil:
 		if err = imageDisks(&sp, in.BlockDeviceMappings); err == nil {
-			img, err = s.cfg.Compute.Register(ctx, c.Who, sp, *in.ImageLocation)
+			img, err = s.cfg.Images.Register(ctx, c.Who, sp, *in.ImageLocation)
 		}
 	case len(disks) > 0:
-		img, err = s.cfg.Compute.RegisterSnapshots(ctx, c.Account(), sp, disks)
+		img, err = s.cfg.Images.RegisterSnapshots(ctx, c.Account(), sp, disks)
 	default:
 		err = queryerr.Combination("Either the ImageLocation of a disk image in S3 or a root device with a snapshot must be specified.")
 	}
@@ -182,7 +183,7 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 }
 
 // imageDisks reads the block device mapping of the root device. Images from S3 have no other devices.
-func imageDisks(sp *compute.ImageSpec, asked []model.BlockDeviceMapping) error {
+func imageDisks(sp *image.ImageSpec, asked []model.BlockDeviceMapping) error {
 	for i := range asked {
 		m := &asked[i]
 		device := model.Val(m.DeviceName)
@@ -210,9 +211,9 @@ func (s *Server) deregisterImage(ctx context.Context, c *Call, in *model.Deregis
 	}
 	out := &model.DeregisterImageResult{Return: new(true)}
 	if !model.Val(in.DeleteAssociatedSnapshots) {
-		return out, s.cfg.Compute.Deregister(ctx, c.Account(), id)
+		return out, s.cfg.Images.Deregister(ctx, c.Account(), id)
 	}
-	results, err := s.cfg.Compute.DeregisterWithSnapshots(ctx, c.Account(), id, func(snapshot string) error {
+	results, err := s.cfg.Images.DeregisterWithSnapshots(ctx, c.Account(), id, func(snapshot string) error {
 		return s.mayAlso(ctx, c, "DeleteSnapshot", &resource{kind: "snapshot", id: snapshot})
 	})
 	for _, snapshot := range slices.Sorted(maps.Keys(results)) {
@@ -220,9 +221,9 @@ func (s *Server) deregisterImage(ctx context.Context, c *Call, in *model.Deregis
 		switch err := results[snapshot]; {
 		case err == nil:
 			code = "success"
-		case errs.ReasonOf(err) == compute.SnapshotInUse:
+		case errs.ReasonOf(err) == records.SnapshotInUse:
 			code = "skipped"
-		case errs.ReasonOf(err) == compute.SnapshotLocked:
+		case errs.ReasonOf(err) == records.SnapshotLocked:
 			code = "client-error"
 		}
 		out.DeleteSnapshotResults = append(out.DeleteSnapshotResults, model.DeleteSnapshotReturnCode{SnapshotId: &snapshot, ReturnCode: &code})
@@ -237,7 +238,7 @@ func (s *Server) describeImages(ctx context.Context, c *Call, in *model.Describe
 			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", queryerr.Clip(o))
 		}
 	}
-	all, tagged, err := s.cfg.Compute.Images(ctx, c.Account())
+	all, tagged, err := s.cfg.Images.Images(ctx, c.Account())
 	if err != nil {
 		return nil, err
 	}
@@ -249,7 +250,7 @@ func (s *Server) describeImages(ctx context.Context, c *Call, in *model.Describe
 		}
 	}
 	if len(in.ImageIds) > 0 { // for a while EC2 answers these with an empty list, which Ansible's ec2_ami waits for
-		gone, err := s.cfg.Compute.Deregistered(ctx, c.Account())
+		gone, err := s.cfg.Images.Deregistered(ctx, c.Account())
 		if err != nil {
 			return nil, err
 		}
@@ -263,8 +264,8 @@ func (s *Server) describeImages(ctx context.Context, c *Call, in *model.Describe
 			if i.core.Recycled || i.core.Deregistered != 0 {
 				return true
 			}
-			deprecated := i.core.Deprecated != 0 && compute.Time(i.core.Deprecated).Before(c.Time) && i.core.Account != c.Account()
-			return len(in.ImageIds) == 0 && (deprecated && !model.Val(in.IncludeDeprecated) || i.core.State == compute.ImageDisabled && !model.Val(in.IncludeDisabled))
+			deprecated := i.core.Deprecated != 0 && records.Time(i.core.Deprecated).Before(c.Time) && i.core.Account != c.Account()
+			return len(in.ImageIds) == 0 && (deprecated && !model.Val(in.IncludeDeprecated) || i.core.State == records.ImageDisabled && !model.Val(in.IncludeDisabled))
 		},
 	}.answer(c)
 	if err != nil {
@@ -310,7 +311,7 @@ func (s *Server) createImage(ctx context.Context, c *Call, in *model.CreateImage
 	if err != nil {
 		return nil, err
 	}
-	img, err := s.cfg.Compute.CreateImage(ctx, c.Account(), &compute.CreateImageInput{
+	img, err := s.cfg.Images.CreateImage(ctx, c.Account(), &image.CreateImageInput{
 		Instance: id, Name: model.Val(in.Name), Description: model.Val(in.Description), NoReboot: model.Val(in.NoReboot), Disks: disks,
 		Tags: ofImage, SnapshotTags: ofSnapshots,
 	})
@@ -330,11 +331,11 @@ func (s *Server) copyImage(ctx context.Context, c *Call, in *model.CopyImageRequ
 	if err := cmp.Or(err, s.checkSourceRegion(in.SourceRegion)); err != nil {
 		return nil, err
 	}
-	made, err := s.cfg.Compute.CopyImage(ctx, c.Who, &compute.CopyImageInput{
+	made, err := s.cfg.Images.CopyImage(ctx, c.Who, &image.CopyImageInput{
 		Token: c.Token(), Source: id, Name: model.Val(in.Name), Description: model.Val(in.Description), Encryption: encryption(in.Encrypted, in.KmsKeyId),
 		CopyTags: model.Val(in.CopyImageTags), Tags: ofImage, SnapshotTags: ofSnapshots,
 	})
-	if errs.ReasonOf(err) == compute.SnapshotNotFound { // the image is shared, and its snapshots are not
+	if errs.ReasonOf(err) == records.SnapshotNotFound { // the image is shared, and its snapshots are not
 		err = queryerr.New("InvalidRequest", "You do not have permission to access the storage of this ami")
 	}
 	return &model.CopyImageResult{ImageId: &made}, err

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -16,7 +16,7 @@ func (s *Server) describeImageAttribute(ctx context.Context, c *Call, in *model.
 	if err := checkIDs(ids.Image, id); err != nil {
 		return nil, err
 	}
-	img, err := s.cfg.Compute.Image(ctx, c.Account(), id)
+	img, err := s.cfg.Images.Image(ctx, c.Account(), id)
 	if err != nil {
 		return nil, err
 	}
@@ -70,7 +70,7 @@ func (s *Server) modifyImageAttribute(ctx context.Context, c *Call, in *model.Mo
 	if err := checkIDs(ids.Image, id); err != nil {
 		return nil, err
 	}
-	var change compute.ImageChange
+	var change image.ImageChange
 	if in.Description != nil {
 		change.Description = new(model.Val(in.Description.Value))
 	}
@@ -96,11 +96,11 @@ func (s *Server) modifyImageAttribute(ctx context.Context, c *Call, in *model.Mo
 	if change.Description == nil && change.IMDS == nil && change.Public == nil && len(change.Share)+len(change.Unshare) == 0 {
 		return nil, queryerr.New(queryerr.InvalidParameterCombination, "No attributes specified.")
 	}
-	return &model.Done{}, s.cfg.Compute.ModifyImage(ctx, c.Account(), id, change)
+	return &model.Done{}, s.cfg.Images.ModifyImage(ctx, c.Account(), id, change)
 }
 
 // permissions reads changes to launch permissions, which requests can specify in two ways.
-func permissions(change *compute.ImageChange, in *model.ModifyImageAttributeRequest) error {
+func permissions(change *image.ImageChange, in *model.ModifyImageAttributeRequest) error {
 	var add, remove []model.LaunchPermission
 	if p := in.LaunchPermission; p != nil {
 		add, remove = p.Add, p.Remove
@@ -149,7 +149,7 @@ func (s *Server) resetImageAttribute(ctx context.Context, c *Call, in *model.Res
 	if a := model.Val(in.Attribute); a != "launchPermission" {
 		return nil, queryerr.Value("attribute", a)
 	}
-	return &model.Done{}, s.cfg.Compute.ResetLaunchPermission(ctx, c.Account(), id)
+	return &model.Done{}, s.cfg.Images.ResetLaunchPermission(ctx, c.Account(), id)
 }
 
 // enableImage makes a disabled image available.
@@ -158,7 +158,7 @@ func (s *Server) enableImage(ctx context.Context, c *Call, in *model.EnableImage
 	if err := checkIDs(ids.Image, id); err != nil {
 		return nil, err
 	}
-	return &model.EnableImageResult{Return: new(true)}, s.cfg.Compute.EnableImage(ctx, c.Account(), id, true)
+	return &model.EnableImageResult{Return: new(true)}, s.cfg.Images.EnableImage(ctx, c.Account(), id, true)
 }
 
 // disableImage keeps an image from being launched.
@@ -167,7 +167,7 @@ func (s *Server) disableImage(ctx context.Context, c *Call, in *model.DisableIma
 	if err := checkIDs(ids.Image, id); err != nil {
 		return nil, err
 	}
-	return &model.DisableImageResult{Return: new(true)}, s.cfg.Compute.EnableImage(ctx, c.Account(), id, false)
+	return &model.DisableImageResult{Return: new(true)}, s.cfg.Images.EnableImage(ctx, c.Account(), id, false)
 }
 
 // enableImageDeprecation hides an image from the lists of other accounts, from a time on.
@@ -176,7 +176,7 @@ func (s *Server) enableImageDeprecation(ctx context.Context, c *Call, in *model.
 	if err := checkIDs(ids.Image, id); err != nil {
 		return nil, err
 	}
-	return &model.EnableImageDeprecationResult{Return: new(true)}, s.cfg.Compute.DeprecateImage(ctx, c.Account(), id, model.Val(in.DeprecateAt))
+	return &model.EnableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id, model.Val(in.DeprecateAt))
 }
 
 // disableImageDeprecation takes a deprecation back.
@@ -185,5 +185,5 @@ func (s *Server) disableImageDeprecation(ctx context.Context, c *Call, in *model
 	if err := checkIDs(ids.Image, id); err != nil {
 		return nil, err
 	}
-	return &model.DisableImageDeprecationResult{Return: new(true)}, s.cfg.Compute.DeprecateImage(ctx, c.Account(), id, time.Time{})
+	return &model.DisableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id, time.Time{})
 }

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -28,7 +29,7 @@ func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImage
 	var locations []string
 	for _, d := range in.DiskContainers {
 		if d.SnapshotId != nil {
-			if _, err := s.cfg.Compute.Snapshot(ctx, c.Account(), queryerr.Clip(*d.SnapshotId)); err != nil {
+			if _, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), queryerr.Clip(*d.SnapshotId)); err != nil {
 				return nil, err
 			}
 			return nil, queryerr.Unsupported("Importing a snapshot is not built; RegisterImage makes an image of it.")
@@ -40,7 +41,7 @@ func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImage
 		locations = append(locations, location)
 	}
 	var err error
-	task := compute.ImportInput{
+	task := image.ImportInput{
 		Token: c.Token(), Description: model.Val(in.Description), Architecture: model.Val(in.Architecture), Platform: "Linux",
 		BootMode: model.Val(in.BootMode), Location: locations[0], More: locations[1:],
 	}
@@ -51,7 +52,7 @@ func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImage
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.cfg.Compute.Import(ctx, who, task)
+	t, err := s.cfg.Images.Import(ctx, who, task)
 	if err != nil {
 		return nil, err
 	}
@@ -81,16 +82,16 @@ func importStep(percent int) string {
 	switch {
 	case percent == 0:
 		return "pending"
-	case percent < compute.ImportFetched:
+	case percent < image.ImportFetched:
 		return "validating"
-	case percent < compute.ImportConverted:
+	case percent < image.ImportConverted:
 		return "converting"
 	}
 	return "preparing ami"
 }
 
 // encodeImport returns the form of a task in responses.
-func encodeImport(t *compute.Import, tagged tags.Set) model.ImportImageTask {
+func encodeImport(t *records.Import, tagged tags.Set) model.ImportImageTask {
 	out := model.ImportImageTask{
 		Architecture: orNil(t.Architecture), Description: orNil(t.Description), ImportTaskId: new(t.ID), Platform: orNil(t.Platform),
 		LicenseType: new("BYOL"), Status: new(t.Status), StatusMessage: orNil(t.Message), Tags: encodeTags(tagged), UsageOperation: new("RunInstances"),
@@ -102,12 +103,12 @@ func encodeImport(t *compute.Import, tagged tags.Set) model.ImportImageTask {
 	}
 	out.SnapshotDetails[0].Format = orNil(strings.ToUpper(t.Format))
 	switch t.Status {
-	case compute.ImportActive:
+	case records.ImportActive:
 		out.Progress = new(strconv.Itoa(t.Progress))
 		if t.Message == "" {
 			out.StatusMessage = new(importStep(t.Progress))
 		}
-	case compute.ImportCompleted:
+	case records.ImportCompleted:
 		out.ImageId = new(t.Image)
 	}
 	return out
@@ -122,7 +123,7 @@ func (s *Server) cancelImportTask(ctx context.Context, c *Call, in *model.Cancel
 	if err := checkIDs(ids.ImportImageTask, id); err != nil && ids.Check(ids.ImportSnapshotTask, id) != nil {
 		return nil, err
 	}
-	before, after, err := s.cfg.Compute.CancelImport(ctx, c.Account(), id, model.Val(in.CancelReason))
+	before, after, err := s.cfg.Images.CancelImport(ctx, c.Account(), id, model.Val(in.CancelReason))
 	if err != nil {
 		return nil, err
 	}
@@ -136,7 +137,7 @@ var importFilters = filter.Set[model.ImportImageTask]{
 
 // describeImportImageTasks lists the tasks of ImportImage.
 func (s *Server) describeImportImageTasks(ctx context.Context, c *Call, in *model.DescribeImportImageTasksRequest) (*model.DescribeImportImageTasksResult, error) {
-	all, tagged, err := s.cfg.Compute.Imports(ctx, c.Account(), ids.ImportImageTask)
+	all, tagged, err := s.cfg.Images.Imports(ctx, c.Account(), ids.ImportImageTask)
 	if err != nil {
 		return nil, err
 	}

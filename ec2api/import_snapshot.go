@@ -3,7 +3,8 @@ package ec2api
 import (
 	"context"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -21,26 +22,26 @@ func (s *Server) importSnapshot(ctx context.Context, c *Call, in *model.ImportSn
 	if err != nil {
 		return nil, err
 	}
-	task := compute.ImportInput{Token: c.Token(), Description: model.Val(in.Description), Location: location, Tags: tagged}
+	task := image.ImportInput{Token: c.Token(), Description: model.Val(in.Description), Location: location, Tags: tagged}
 	who, err := s.importer(ctx, c, in.RoleName)
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.cfg.Compute.ImportSnapshot(ctx, who, task, encryption(in.Encrypted, in.KmsKeyId))
+	t, err := s.cfg.Images.ImportSnapshot(ctx, who, task, encryption(in.Encrypted, in.KmsKeyId))
 	if err != nil {
 		return nil, err
 	}
 	return new(model.ImportSnapshotResult(encodeSnapshotImport(t, tagged))), nil
 }
 
-func encodeSnapshotImport(t *compute.Import, tagged tags.Set) model.ImportSnapshotTask {
+func encodeSnapshotImport(t *records.Import, tagged tags.Set) model.ImportSnapshotTask {
 	task := encodeImport(t, tagged)
 	disk := &task.SnapshotDetails[0]
 	detail := &model.SnapshotTaskDetail{
 		Description: task.Description, Progress: task.Progress, Status: task.Status, StatusMessage: orNil(t.Message),
 		DiskImageSize: disk.DiskImageSize, Format: disk.Format, UserBucket: disk.UserBucket, Encrypted: new(t.KeyARN != ""), KmsKeyId: orNil(t.KeyARN),
 	}
-	if t.Status == compute.ImportCompleted {
+	if t.Status == records.ImportCompleted {
 		detail.SnapshotId = new(t.Snapshot)
 	}
 	return model.ImportSnapshotTask{Description: task.Description, ImportTaskId: task.ImportTaskId, SnapshotTaskDetail: detail, Tags: task.Tags}
@@ -53,7 +54,7 @@ var snapshotImportFilters = filter.Set[model.ImportSnapshotTask]{
 
 // describeImportSnapshotTasks lists the tasks of ImportSnapshot.
 func (s *Server) describeImportSnapshotTasks(ctx context.Context, c *Call, in *model.DescribeImportSnapshotTasksRequest) (*model.DescribeImportSnapshotTasksResult, error) {
-	all, tagged, err := s.cfg.Compute.Imports(ctx, c.Account(), ids.ImportSnapshotTask)
+	all, tagged, err := s.cfg.Images.Imports(ctx, c.Account(), ids.ImportSnapshotTask)
 	if err != nil {
 		return nil, err
 	}

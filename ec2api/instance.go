@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -17,7 +17,7 @@ import (
 // because most filters do not need it and most filtered instances are not returned.
 type instanceView struct {
 	srv    *Server
-	core   *compute.Instance
+	core   *records.Instance
 	tagged tags.Set
 
 	net   []*network.Interface // nil until first used
@@ -27,7 +27,7 @@ type instanceView struct {
 
 // interfaces returns the network interfaces of the instance. They are read once. A terminated instance has none, as in EC2.
 func (i *instanceView) interfaces() []*network.Interface {
-	if i.net == nil && i.core.State != compute.Terminated {
+	if i.net == nil && i.core.State != records.Terminated {
 		i.net = i.srv.network.InterfacesOf(i.core.ID)
 	}
 	return i.net
@@ -61,7 +61,7 @@ func (i *instanceView) form() *model.Instance {
 }
 
 // encodeInstance returns the form of an instance in responses, without its network.
-func (s *Server) encodeInstance(i *compute.Instance, tagged tags.Set) *model.Instance {
+func (s *Server) encodeInstance(i *records.Instance, tagged tags.Set) *model.Instance {
 	return (&instanceView{srv: s, core: i, tagged: tagged}).form()
 }
 
@@ -85,8 +85,8 @@ func (s *Server) makeForm(shown *instanceView) {
 	shown.made = f
 	f.AmiLaunchIndex, f.ImageId, f.InstanceId, f.InstanceType, f.KeyName = &i.LaunchIndex, &i.Image, &i.ID, &i.Type, orNil(i.KeyName)
 	f.Architecture, f.ClientToken, f.EbsOptimized, f.RootDeviceName = &i.Architecture, &i.ClientToken, &i.EBSOptimized, &i.RootName
-	f.LaunchTime, f.UsageOperationUpdateTime = new(compute.Time(i.Launched)), new(compute.Time(i.Created))
-	f.State, f.StateTransitionReason, f.StateReason = encodeState(i.State), &i.TransText, encodeReason(i)
+	f.LaunchTime, f.UsageOperationUpdateTime = new(records.Time(i.Launched)), new(records.Time(i.Created))
+	f.State, f.StateTransitionReason, f.StateReason = encodeState(i.State), &i.TransitionReason, encodeReason(i)
 	f.IamInstanceProfile, f.Placement, f.CpuOptions = encodeProfile(i), s.encodePlacement(i), s.encodeCPU(i)
 	f.BlockDeviceMappings, f.Tags, f.MetadataOptions = encodeDisks(i), encodeTags(shown.tagged), encodeMetadataOptions(i)
 	f.Monitoring, f.HibernationOptions = &model.Monitoring{State: new(onOff(i.Monitoring))}, &model.HibernationOptions{Configured: &i.CanHibernate}
@@ -97,7 +97,7 @@ func (s *Server) makeForm(shown *instanceView) {
 	if i.Source.UEFI {
 		f.BootMode = f.CurrentInstanceBootMode
 	}
-	if i.State != compute.Terminated {
+	if i.State != records.Terminated {
 		s.addNetwork(shown)
 	}
 }
@@ -130,7 +130,7 @@ func (s *Server) addNetwork(shown *instanceView) {
 }
 
 // encodeInstanceInterface returns the form that a network interface has within its instance.
-func (s *Server) encodeInstanceInterface(e *network.Interface, state compute.State) model.InstanceNetworkInterface {
+func (s *Server) encodeInstanceInterface(e *network.Interface, state records.State) model.InstanceNetworkInterface {
 	out := model.InstanceNetworkInterface{
 		Description: &e.Description, Groups: []model.GroupIdentifier{}, Ipv6Addresses: []model.InstanceIpv6Address{}, MacAddress: &e.MAC,
 		NetworkInterfaceId: &e.ID, OwnerId: &e.Account, SourceDestCheck: &e.SourceDestCheck, Status: new("in-use"),
@@ -143,7 +143,7 @@ func (s *Server) encodeInstanceInterface(e *network.Interface, state compute.Sta
 	}
 	if at := e.Attachment; at != nil {
 		status := "attached"
-		if state == compute.Pending {
+		if state == records.Pending {
 			status = "attaching"
 		}
 		out.Attachment = &model.InstanceNetworkInterfaceAttachment{
@@ -169,31 +169,31 @@ func (s *Server) encodeInstanceInterface(e *network.Interface, state compute.Sta
 	return out
 }
 
-func encodeState(s compute.State) *model.InstanceState {
+func encodeState(s records.State) *model.InstanceState {
 	return &model.InstanceState{Code: new(int(s)), Name: new(s.String())}
 }
 
-func encodeReason(i *compute.Instance) *model.StateReason {
+func encodeReason(i *records.Instance) *model.StateReason {
 	switch {
 	case i.Reason.Code != "":
 		return &model.StateReason{Code: new(i.Reason.Code), Message: new(i.Reason.Message)}
-	case i.State == compute.Pending:
+	case i.State == records.Pending:
 		return &model.StateReason{Code: new("pending"), Message: new("pending")}
 	}
 	return nil
 }
 
-func encodeDisks(i *compute.Instance) []model.InstanceBlockDeviceMapping {
+func encodeDisks(i *records.Instance) []model.InstanceBlockDeviceMapping {
 	out := []model.InstanceBlockDeviceMapping{}
-	if i.State == compute.Terminated || i.State == compute.Pending && !i.Ran {
+	if i.State == records.Terminated || i.State == records.Pending && !i.Ran {
 		return out
 	}
 	for _, d := range i.Disks {
 		if d.Leaving() { // instances do not show busy
-			d.State = compute.Detaching
+			d.State = records.Detaching
 		}
 		out = append(out, model.InstanceBlockDeviceMapping{DeviceName: new(d.Device), Ebs: &model.EbsInstanceBlockDevice{
-			AttachTime: new(compute.Time(d.Attached)), DeleteOnTermination: new(d.Delete), Status: new(cmp.Or(d.State, "attached")), VolumeId: new(d.Volume), EbsCardIndex: new(0),
+			AttachTime: new(records.Time(d.Attached)), DeleteOnTermination: new(d.Delete), Status: new(cmp.Or(d.State, "attached")), VolumeId: new(d.Volume), EbsCardIndex: new(0),
 		}})
 	}
 	return out
@@ -201,7 +201,7 @@ func encodeDisks(i *compute.Instance) []model.InstanceBlockDeviceMapping {
 
 // encodeCPU returns the CPU options of an instance. If its type is no longer in the catalogue, they are those that the type
 // had.
-func (s *Server) encodeCPU(i *compute.Instance) *model.CpuOptions {
+func (s *Server) encodeCPU(i *records.Instance) *model.CpuOptions {
 	if t, ok := s.cfg.Types.Get(i.Type); ok && t.VCPUs == i.VCPUs {
 		return &model.CpuOptions{CoreCount: new(t.Cores()), ThreadsPerCore: new(t.ThreadsPerCore)}
 	}
@@ -211,10 +211,10 @@ func (s *Server) encodeCPU(i *compute.Instance) *model.CpuOptions {
 	return &model.CpuOptions{CoreCount: new(i.VCPUs / 2), ThreadsPerCore: new(2)}
 }
 
-func encodeMetadataOptions(i *compute.Instance) *model.InstanceMetadataOptionsResponse {
+func encodeMetadataOptions(i *records.Instance) *model.InstanceMetadataOptionsResponse {
 	m := &i.Metadata
 	state := "applied"
-	if i.State == compute.Pending && !i.Ran || i.State == compute.Terminated { // EC2 returns "pending" in both cases
+	if i.State == records.Pending && !i.Ran || i.State == records.Terminated { // EC2 returns "pending" in both cases
 		state = "pending"
 	}
 	return &model.InstanceMetadataOptionsResponse{
@@ -223,7 +223,7 @@ func encodeMetadataOptions(i *compute.Instance) *model.InstanceMetadataOptionsRe
 	}
 }
 
-func bootMode(i *compute.Instance) string {
+func bootMode(i *records.Instance) string {
 	if i.Source.UEFI {
 		return "uefi"
 	}
@@ -317,8 +317,8 @@ func (r *reservations) EncodeXML(w *queryxml.Writer) {
 
 // instanceSource returns a source of the account's instances.
 func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceView] {
-	show := func(yield func(instanceView) bool) func(*compute.Instance, tags.Set) bool {
-		return func(i *compute.Instance, tagged tags.Set) bool {
+	show := func(yield func(instanceView) bool) func(*records.Instance, tags.Set) bool {
+		return func(i *records.Instance, tagged tags.Set) bool {
 			return yield(instanceView{srv: s, core: i, tagged: tagged})
 		}
 	}
@@ -339,14 +339,14 @@ func (s *Server) instanceSource(ctx context.Context, c *Call) *source[instanceVi
 }
 
 // instances returns the account's instances, or only those with the wanted IDs.
-func (s *Server) instances(ctx context.Context, c *Call, wanted []string) ([]*compute.Instance, error) {
+func (s *Server) instances(ctx context.Context, c *Call, wanted []string) ([]*records.Instance, error) {
 	if len(wanted) == 0 {
 		return s.cfg.Compute.Instances(ctx, c.Account())
 	}
 	found, err := listing[instanceView]{
 		source: s.instanceSource(ctx, c), id: func(i *instanceView) string { return i.core.ID }, kind: ids.Instance, asked: wanted,
 	}.named()
-	all := make([]*compute.Instance, len(found))
+	all := make([]*records.Instance, len(found))
 	for n := range found {
 		all[n] = found[n].core
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -239,7 +240,7 @@ func (s *Server) describeInstanceCreditSpecifications(ctx context.Context, c *Ca
 	items := []model.InstanceCreditSpecification{}
 	for _, i := range shown {
 		switch {
-		case i.CPUCredits == "" || i.State == compute.Terminated:
+		case i.CPUCredits == "" || i.State == records.Terminated:
 		case len(in.InstanceIds) > 0 || i.CPUCredits == "unlimited":
 			items = append(items, model.InstanceCreditSpecification{InstanceId: new(i.ID), CpuCredits: new(i.CPUCredits)})
 		}
@@ -305,7 +306,7 @@ func ofOneInstance(err error) bool {
 		return own.Code == "InvalidInstanceID.Malformed"
 	}
 	switch errs.ReasonOf(err) {
-	case compute.InstanceNotFound, compute.IncorrectState, compute.CreditsUnsupported:
+	case records.InstanceNotFound, records.IncorrectState, records.CreditsUnsupported:
 		return true
 	}
 	return false

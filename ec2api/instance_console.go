@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -42,5 +42,5 @@ func (s *Server) getPasswordData(ctx context.Context, c *Call, in *model.GetPass
 	if err != nil {
 		return nil, err
 	}
-	return &model.GetPasswordDataResult{InstanceId: new(id), PasswordData: new(""), Timestamp: new(compute.Time(i.Launched))}, nil
+	return &model.GetPasswordDataResult{InstanceId: new(id), PasswordData: new(""), Timestamp: new(records.Time(i.Launched))}, nil
 }

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -78,12 +78,12 @@ var instanceFilters = filter.Set[instanceView]{
 		"iam-instance-profile.id":    func(i *instanceView) []string { return nonEmpty(model.Val(i.core.ActiveProfile()).ID) },
 		"key-name":                   func(i *instanceView) []string { return nonEmpty(i.core.KeyName) },
 		"launch-index":               func(i *instanceView) []string { return []string{strconv.Itoa(i.core.LaunchIndex)} },
-		"launch-time":                func(i *instanceView) []string { return []string{formatTime(compute.Time(i.core.Launched))} },
+		"launch-time":                func(i *instanceView) []string { return []string{formatTime(records.Time(i.core.Launched))} },
 		"monitoring-state":           func(i *instanceView) []string { return []string{onOff(i.core.Monitoring)} },
 		"owner-id":                   func(i *instanceView) []string { return []string{i.core.Account} },
 		"private-dns-name":           func(i *instanceView) []string { return nonEmpty(model.Val(i.form().PrivateDnsName)) },
 		"private-ip-address":         func(i *instanceView) []string { return nonEmpty(i.privateIP()) },
-		"reason":                     func(i *instanceView) []string { return nonEmpty(i.core.TransText) },
+		"reason":                     func(i *instanceView) []string { return nonEmpty(i.core.TransitionReason) },
 		"reservation-id":             func(i *instanceView) []string { return []string{i.core.Reservation} },
 		"root-device-name":           func(i *instanceView) []string { return []string{i.core.RootName} },
 		"source-dest-check": func(i *instanceView) []string {
@@ -96,7 +96,7 @@ var instanceFilters = filter.Set[instanceView]{
 		"state-reason-code":           func(i *instanceView) []string { return nonEmpty(i.core.Reason.Code) },
 		"state-reason-message":        func(i *instanceView) []string { return nonEmpty(i.core.Reason.Message) },
 		"subnet-id":                   func(i *instanceView) []string { return i.unlessGone(i.core.Subnet) },
-		"usage-operation-update-time": func(i *instanceView) []string { return []string{formatTime(compute.Time(i.core.Created))} },
+		"usage-operation-update-time": func(i *instanceView) []string { return []string{formatTime(records.Time(i.core.Created))} },
 		"vpc-id":                      func(i *instanceView) []string { return i.unlessGone(i.core.VPC) },
 
 		"metadata-options.http-endpoint":      func(i *instanceView) []string { return []string{i.core.Metadata.Endpoint} },
@@ -260,7 +260,7 @@ func nonEmpty(s string) []string {
 
 // unlessGone returns the value of an attribute that terminated instances do not have.
 func (i *instanceView) unlessGone(value string) []string {
-	if i.core.State == compute.Terminated {
+	if i.core.State == records.Terminated {
 		return nil
 	}
 	return nonEmpty(value)
@@ -269,7 +269,7 @@ func (i *instanceView) unlessGone(value string) []string {
 // privateIP returns the private address of the instance, as in responses.
 func (i *instanceView) privateIP() string {
 	switch e := i.primaryInterface(); {
-	case i.core.State == compute.Terminated:
+	case i.core.State == records.Terminated:
 		return ""
 	case e == nil:
 		return i.core.PrivateIP

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -37,7 +37,7 @@ func (s *Server) requestedProfile(ctx context.Context, c *Call) string {
 }
 
 // passProfile returns the profile that a request names, if the sender may pass its role to an instance. It returns nil for nil.
-func (s *Server) passProfile(ctx context.Context, c *Call, spec *model.IamInstanceProfileSpecification, instance string) (*compute.Profile, error) {
+func (s *Server) passProfile(ctx context.Context, c *Call, spec *model.IamInstanceProfileSpecification, instance string) (*records.Profile, error) {
 	if spec == nil {
 		return nil, nil
 	}
@@ -50,7 +50,7 @@ func (s *Server) passProfile(ctx context.Context, c *Call, spec *model.IamInstan
 	}
 	facts := s.facts(c)
 	facts["iam:associatedresourcearn"] = []string{s.arnOf(c.Account(), "instance", instance)}
-	return &compute.Profile{ARN: p.ARN, ID: p.ID}, s.passRole(ctx, c, p.Role.ARN, "ec2.amazonaws.com", facts)
+	return &records.Profile{ARN: p.ARN, ID: p.ID}, s.passRole(ctx, c, p.Role.ARN, "ec2.amazonaws.com", facts)
 }
 
 // passRole returns an error unless the sender may pass a role to a service.
@@ -58,14 +58,14 @@ func (s *Server) passRole(ctx context.Context, c *Call, role, service string, fa
 	return s.unauthorized(c, "iam:PassRole", role, facts, s.iam.PassRole(ctx, c.Who, role, service, facts))
 }
 
-func encodeProfile(i *compute.Instance) *model.IamInstanceProfile {
+func encodeProfile(i *records.Instance) *model.IamInstanceProfile {
 	if p := i.ActiveProfile(); p != nil {
 		return &model.IamInstanceProfile{Arn: new(p.ARN), Id: new(p.ID)}
 	}
 	return nil
 }
 
-func encodeProfileAssociation(i *compute.Instance, state string) *model.IamInstanceProfileAssociation {
+func encodeProfileAssociation(i *records.Instance, state string) *model.IamInstanceProfileAssociation {
 	return &model.IamInstanceProfileAssociation{AssociationId: new(i.Profile.Association), InstanceId: new(i.ID), IamInstanceProfile: encodeProfile(i), State: &state}
 }
 

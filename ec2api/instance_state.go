@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -99,7 +100,7 @@ func (s *Server) unmonitorInstances(ctx context.Context, c *Call, in *model.Unmo
 
 type statusView struct {
 	model.InstanceStatus
-	core *compute.Instance
+	core *records.Instance
 }
 
 func (s *statusView) reachability(of *model.InstanceStatusSummary) []string {
@@ -144,11 +145,11 @@ const initializing = 5 * time.Second
 
 // describeInstanceStatus returns the status of running instances, and of others if the request includes them.
 func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.DescribeInstanceStatusRequest) (*model.DescribeInstanceStatusResult, error) {
-	all, err := s.cfg.Compute.Hosts(ctx)
+	all, err := s.cfg.Hosting.Hosts(ctx)
 	if err != nil {
 		return nil, err
 	}
-	hosts := map[string]compute.Host{}
+	hosts := map[string]records.Host{}
 	for _, h := range all {
 		hosts[h.ID] = h.Host
 	}
@@ -165,7 +166,7 @@ func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.
 		filters: statusFilters, exclusive: "instancesSet",
 	}
 	if !model.Val(in.IncludeAllInstances) {
-		l.hidden = func(i *statusView) bool { return i.core.State != compute.Running }
+		l.hidden = func(i *statusView) bool { return i.core.State != records.Running }
 	}
 	page, next, err := l.answer(c)
 	if err != nil {
@@ -182,30 +183,30 @@ func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.
 }
 
 // encodeEvents returns the scheduled event of an instance whose host is drained or gone.
-func encodeEvents(i *compute.Instance, h *compute.Host) []model.InstanceStatusEvent {
+func encodeEvents(i *records.Instance, h *records.Host) []model.InstanceStatusEvent {
 	code, text, at := "system-maintenance", "The instance moves to another host. It is restarted if it cannot move while it runs.", h.Drained
 	switch {
-	case h.Removed && h.State == compute.HostLost && i.State != compute.Terminated:
+	case h.Removed && h.State == records.HostLost && i.State != records.Terminated:
 		code, text, at = "instance-stop", "The host of the instance was lost for good.", h.Lost
 	case i.Restart:
 		code, text = "system-reboot", "The instance is restarted on another host."
-	case !h.Draining || i.State != compute.Running:
+	case !h.Draining || i.State != records.Running:
 		return nil
 	}
 	id := fmt.Sprintf("instance-event-0%.8x", sha256.Sum256(fmt.Append(nil, i.ID, at)))
-	return []model.InstanceStatusEvent{{InstanceEventId: &id, Code: new(code), Description: new(text), NotBefore: new(compute.Time(at))}}
+	return []model.InstanceStatusEvent{{InstanceEventId: &id, Code: new(code), Description: new(text), NotBefore: new(records.Time(at))}}
 }
 
-func (s *Server) encodeStatus(i *compute.Instance, h compute.Host, now time.Time) statusView {
+func (s *Server) encodeStatus(i *records.Instance, h records.Host, now time.Time) statusView {
 	var since *time.Time
 	summary, detail := "not-applicable", ""
-	if i.State == compute.Running {
+	if i.State == records.Running {
 		summary, detail = "ok", "passed"
-		if now.Sub(compute.Time(i.Changed)) < initializing {
+		if now.Sub(records.Time(i.Changed)) < initializing {
 			summary, detail = "initializing", "initializing"
 		}
-		if h.State == compute.HostLost {
-			summary, detail, since = "impaired", "failed", new(compute.Time(h.Lost))
+		if h.State == records.HostLost {
+			summary, detail, since = "impaired", "failed", new(records.Time(h.Lost))
 		}
 	}
 	check := func() *model.InstanceStatusSummary {
@@ -234,7 +235,7 @@ func checkInstanceIDs(list []string) error {
 }
 
 // encodeMoves returns the form of state changes in responses.
-func encodeMoves(moves []compute.Move) []model.InstanceStateChange {
+func encodeMoves(moves []compute.StateChange) []model.InstanceStateChange {
 	out := make([]model.InstanceStateChange, len(moves))
 	for n, m := range moves {
 		out[n] = model.InstanceStateChange{InstanceId: new(m.ID), PreviousState: encodeState(m.Previous), CurrentState: encodeState(m.State)}

@@ -98,7 +98,7 @@ func (s *Server) rewriteLaunch(ctx context.Context, c *Call) (err error) {
 		}
 	}
 	if name, ok := strings.CutPrefix(p["ImageId"], imageParameter); ok {
-		images, err := s.cfg.Compute.ImageParameters(ctx)
+		images, err := s.cfg.Images.ImageParameters(ctx)
 		if images[name] == nil {
 			return cmp.Or[error](err, queryerr.New("SsmInvalidParameter", "The following supplied parameters are not valid: %s", queryerr.Clip(name)))
 		}

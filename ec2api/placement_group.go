@@ -6,14 +6,14 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-func (s *Server) encodePlacementGroup(account string, g *compute.PlacementGroup, t tags.Set) model.PlacementGroup {
+func (s *Server) encodePlacementGroup(account string, g *records.PlacementGroup, t tags.Set) model.PlacementGroup {
 	out := model.PlacementGroup{
 		GroupName: &g.Name, GroupId: &g.ID, GroupArn: new(s.arnOf(account, "placement-group", g.Name)), State: new("available"),
 		Strategy: &g.Strategy, Tags: allTags(t),
@@ -27,7 +27,7 @@ func (s *Server) encodePlacementGroup(account string, g *compute.PlacementGroup,
 	return out
 }
 
-func (s *Server) encodePlacement(i *compute.Instance) *model.Placement {
+func (s *Server) encodePlacement(i *records.Instance) *model.Placement {
 	out := &model.Placement{AvailabilityZone: new(i.Zone), AvailabilityZoneId: new(s.network.ZoneID(i.Zone)), GroupName: new(i.Placement.Name), Tenancy: new("default")}
 	if i.Placement.Group != "" {
 		out.GroupId = new(i.Placement.Group)
@@ -39,8 +39,8 @@ func (s *Server) encodePlacement(i *compute.Instance) *model.Placement {
 }
 
 // decodePlacement returns the placement group that a request names.
-func decodePlacement(id, name *string, partition *int) (compute.Placement, error) {
-	p := compute.Placement{Group: model.Val(id), Name: model.Val(name), Partition: model.Val(partition)}
+func decodePlacement(id, name *string, partition *int) (records.Placement, error) {
+	p := records.Placement{Group: model.Val(id), Name: model.Val(name), Partition: model.Val(partition)}
 	if p.Group != "" && p.Name != "" {
 		return p, queryerr.Combination("The parameter groupId cannot be used with the parameter groupName")
 	}
@@ -53,7 +53,7 @@ var placementGroupFilters = filter.Set[model.PlacementGroup]{
 }
 
 func (s *Server) createPlacementGroup(ctx context.Context, c *Call, in *model.CreatePlacementGroupRequest) (*model.CreatePlacementGroupResult, error) {
-	g := compute.PlacementGroup{Name: model.Val(in.GroupName), Strategy: model.Val(in.Strategy)}
+	g := records.PlacementGroup{Name: model.Val(in.GroupName), Strategy: model.Val(in.Strategy)}
 	switch {
 	case g.Name == "":
 		return nil, queryerr.Missing("GroupName")
@@ -102,9 +102,9 @@ func (s *Server) describePlacementGroups(ctx context.Context, c *Call, in *model
 		l.items = append(l.items, s.encodePlacementGroup(c.Account(), g, tagged[g.ID]))
 	}
 	for _, name := range in.GroupNames {
-		n := slices.IndexFunc(groups, func(g *compute.PlacementGroup) bool { return g.Name == name })
+		n := slices.IndexFunc(groups, func(g *records.PlacementGroup) bool { return g.Name == name })
 		if n < 0 {
-			return nil, compute.UnknownGroup(name)
+			return nil, records.UnknownGroup(name)
 		}
 		l.asked = append(l.asked, groups[n].ID)
 	}
@@ -128,9 +128,9 @@ func (s *Server) modifyInstancePlacement(ctx context.Context, c *Call, in *model
 }
 
 // placementGroup returns the caller's group with an id or a name, for authorization; nil if there is none.
-func (s *Server) placementGroup(ctx context.Context, c *Call, id, name string) (*compute.PlacementGroup, error) {
+func (s *Server) placementGroup(ctx context.Context, c *Call, id, name string) (*records.PlacementGroup, error) {
 	groups, err := s.cfg.Compute.PlacementGroups(ctx, c.Account())
-	if n := slices.IndexFunc(groups, func(g *compute.PlacementGroup) bool { return g.ID == id || g.Name == name }); n >= 0 {
+	if n := slices.IndexFunc(groups, func(g *records.PlacementGroup) bool { return g.ID == id || g.Name == name }); n >= 0 {
 		return groups[n], err
 	}
 	return nil, err

@@ -5,24 +5,25 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/recyclebin"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
 // listBin returns a page of the resources of one kind in the Recycle Bin.
-func (s *Server) listBin(ctx context.Context, c *Call, kind ids.Kind, asked []string) ([]compute.InBin, *string, error) {
-	all, err := s.cfg.Compute.RecycleBin(ctx, c.Account(), kind)
+func (s *Server) listBin(ctx context.Context, c *Call, kind ids.Kind, asked []string) ([]recyclebin.Item, *string, error) {
+	all, err := s.cfg.RecycleBin.List(ctx, c.Account(), kind)
 	if err != nil {
 		return nil, nil, err
 	}
-	return listing[compute.InBin]{items: all, id: func(x *compute.InBin) string { return x.ID }, kind: kind, asked: asked}.answer(c)
+	return listing[recyclebin.Item]{items: all, id: func(x *recyclebin.Item) string { return x.ID }, kind: kind, asked: asked}.answer(c)
 }
 
-func (s *Server) restoreFromBin(ctx context.Context, c *Call, kind ids.Kind, id *string) (compute.InBin, error) {
+func (s *Server) restoreFromBin(ctx context.Context, c *Call, kind ids.Kind, id *string) (recyclebin.Item, error) {
 	if err := checkIDs(kind, model.Val(id)); err != nil {
-		return compute.InBin{}, err
+		return recyclebin.Item{}, err
 	}
-	return s.cfg.Compute.RestoreFromBin(ctx, c.Account(), *id)
+	return s.cfg.RecycleBin.Restore(ctx, c.Account(), *id)
 }
 
 func (s *Server) listImagesInRecycleBin(ctx context.Context, c *Call, in *model.ListImagesInRecycleBinRequest) (*model.ListImagesInRecycleBinResult, error) {
@@ -46,7 +47,7 @@ func (s *Server) listVolumesInRecycleBin(ctx context.Context, c *Call, in *model
 	page, next, err := s.listBin(ctx, c, ids.Volume, in.VolumeIds)
 	out := &model.ListVolumesInRecycleBinResult{Volumes: []model.VolumeRecycleBinInfo{}, NextToken: next}
 	for _, x := range page {
-		v := s.encodeVolume(&compute.VolumeShown{Volume: x.Volume})
+		v := s.encodeVolume(&compute.VolumeDescription{Volume: x.Volume})
 		out.Volumes = append(out.Volumes, model.VolumeRecycleBinInfo{
 			VolumeId: &x.ID, RecycleBinEnterTime: timeOrNil(x.Entered), RecycleBinExitTime: timeOrNil(x.Exits),
 			VolumeType: v.VolumeType, State: v.State, Size: v.Size, Iops: v.Iops, Throughput: v.Throughput, SnapshotId: v.SnapshotId,

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
@@ -36,7 +36,7 @@ const evictInterval = 5 * time.Minute
 
 // instanceVersion is what the form of an instance is made from.
 type instanceVersion struct {
-	core    *compute.Instance // a record is replaced when it changes, never modified
+	core    *records.Instance // a record is replaced when it changes, never modified
 	tagged  tags.Set
 	network uint64 // see network.Service.Version
 }

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 )
 
 // TestResponseCacheIsBounded checks that the cache has a maximum size and removes unused entries.
@@ -13,7 +13,7 @@ func TestResponseCacheIsBounded(t *testing.T) {
 	var k responseCache
 	const each = 1 << 20
 	write := func(n int) *cachedInstance {
-		i := &cachedInstance{from: instanceVersion{core: &compute.Instance{ID: fmt.Sprint(n)}}, xml: make([]byte, each), used: true}
+		i := &cachedInstance{from: instanceVersion{core: &records.Instance{ID: fmt.Sprint(n)}}, xml: make([]byte, each), used: true}
 		k.add(i)
 		return i
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -162,11 +163,11 @@ func decodeUserData(s *string) ([]byte, error) {
 	return nil, queryerr.New("InvalidUserData.Malformed", "Invalid BASE64 encoding of user data.")
 }
 
-func metadataOptions(tokens *string, hops *int, endpoint, v6, tagged *string) (compute.MetadataOptions, error) {
+func metadataOptions(tokens *string, hops *int, endpoint, v6, tagged *string) (records.MetadataOptions, error) {
 	if hops != nil && *hops < 1 { // core takes 0 for "not set"
-		return compute.MetadataOptions{}, queryerr.Low("httpPutResponseHopLimit", *hops, 1)
+		return records.MetadataOptions{}, queryerr.Low("httpPutResponseHopLimit", *hops, 1)
 	}
-	return compute.MetadataOptions{Tokens: model.Val(tokens), HopLimit: model.Val(hops), Endpoint: model.Val(endpoint), IPv6: model.Val(v6), Tags: model.Val(tagged)}, nil
+	return records.MetadataOptions{Tokens: model.Val(tokens), HopLimit: model.Val(hops), Endpoint: model.Val(endpoint), IPv6: model.Val(v6), Tags: model.Val(tagged)}, nil
 }
 
 func diskRequests(maps []model.BlockDeviceMapping) ([]compute.DiskRequest, error) {

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -18,7 +19,7 @@ import (
 // noVolume is what EC2 shows as the volume of a snapshot that was not made of one.
 const noVolume = "vol-ffffffff"
 
-func encodeSnapshot(p *compute.Snapshot, tagged tags.Set, now time.Time) model.Snapshot {
+func encodeSnapshot(p *records.Snapshot, tagged tags.Set, now time.Time) model.Snapshot {
 	out := model.Snapshot{
 		SnapshotId: new(p.ID), VolumeId: new(cmp.Or(p.Volume, noVolume)), State: new(p.State), StateMessage: orNil(p.Message), OwnerId: new(p.Account),
 		StartTime: timeOrNil(p.Started), CompletionTime: timeOrNil(p.Completed), Progress: new(strconv.Itoa(p.Progress) + "%"), Description: new(p.Description),
@@ -47,7 +48,7 @@ func (s *Server) describeSnapshots(ctx context.Context, c *Call, in *model.Descr
 		}
 	}
 	c.common.MaxResults = countOrNil(model.Val(in.MaxResults)) // the EBS CSI driver sends 0 for no limit
-	all, tagged, err := s.cfg.Compute.Snapshots(ctx, c.Account())
+	all, tagged, err := s.cfg.Snapshots.Snapshots(ctx, c.Account())
 	if err != nil {
 		return nil, err
 	}
@@ -81,7 +82,7 @@ func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSn
 	if err != nil {
 		return nil, err
 	}
-	all, _, err := s.cfg.Compute.CreateSnapshots(ctx, c.Account(), &compute.SnapshotInput{Volume: id, Description: model.Val(in.Description), Tags: tagged})
+	all, _, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.SnapshotInput{Volume: id, Description: model.Val(in.Description), Tags: tagged})
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +99,7 @@ func (s *Server) createSnapshots(ctx context.Context, c *Call, in *model.CreateS
 	if err != nil {
 		return nil, err
 	}
-	all, tagged, err := s.cfg.Compute.CreateSnapshots(ctx, c.Account(), &compute.SnapshotInput{
+	all, tagged, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.SnapshotInput{
 		Instance: *of.InstanceId, NoRoot: model.Val(of.ExcludeBootVolume), Exclude: of.ExcludeDataVolumeIds, CopyTags: in.CopyTagsFromSource != nil,
 		Description: model.Val(in.Description), Tags: given,
 	})
@@ -126,7 +127,7 @@ func (s *Server) copySnapshot(ctx context.Context, c *Call, in *model.CopySnapsh
 	if err := cmp.Or(err, s.checkSourceRegion(in.SourceRegion)); err != nil {
 		return nil, err
 	}
-	p, err := s.cfg.Compute.CopySnapshot(ctx, c.Who, &compute.CopyInput{
+	p, err := s.cfg.Snapshots.CopySnapshot(ctx, c.Who, &snapshot.CopyInput{
 		Source: id, Description: model.Val(in.Description), Encryption: encryption(in.Encrypted, in.KmsKeyId), Tags: tagged,
 	})
 	if err != nil {
@@ -149,5 +150,5 @@ func (s *Server) deleteSnapshot(ctx context.Context, c *Call, in *model.DeleteSn
 	if err := checkIDs(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	return done(s.cfg.Compute.DeleteSnapshot(ctx, c.Account(), id))
+	return done(s.cfg.Snapshots.DeleteSnapshot(ctx, c.Account(), id))
 }

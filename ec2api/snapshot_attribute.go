@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -19,7 +21,7 @@ func (s *Server) describeSnapshotAttribute(ctx context.Context, c *Call, in *mod
 	if err := checkIDs(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	p, err := s.cfg.Compute.Snapshot(ctx, c.Account(), id)
+	p, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), id)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +56,7 @@ func (s *Server) modifySnapshotAttribute(ctx context.Context, c *Call, in *model
 		}
 		return out
 	}
-	var to compute.ImageChange
+	var to image.ImageChange
 	asked := model.Val(in.CreateVolumePermission)
 	err := permissions(&to, &model.ModifyImageAttributeRequest{
 		LaunchPermission: &model.LaunchPermissionModifications{Add: convert(asked.Add), Remove: convert(asked.Remove)},
@@ -66,7 +68,7 @@ func (s *Server) modifySnapshotAttribute(ctx context.Context, c *Call, in *model
 	if to.Public == nil && len(to.Share)+len(to.Unshare) == 0 {
 		return nil, queryerr.Combination("No attributes specified.")
 	}
-	return done(s.cfg.Compute.ShareSnapshot(ctx, c.Account(), id, compute.Sharing{Public: to.Public, Share: to.Share, Unshare: to.Unshare}))
+	return done(s.cfg.Snapshots.ShareSnapshot(ctx, c.Account(), id, snapshot.Sharing{Public: to.Public, Share: to.Share, Unshare: to.Unshare}))
 }
 
 // resetSnapshotAttribute makes a snapshot private.
@@ -78,10 +80,10 @@ func (s *Server) resetSnapshotAttribute(ctx context.Context, c *Call, in *model.
 	if a := model.Val(in.Attribute); a != volumePermission {
 		return nil, queryerr.Value("attribute", a)
 	}
-	return done(s.cfg.Compute.ShareSnapshot(ctx, c.Account(), id, compute.Sharing{Reset: true}))
+	return done(s.cfg.Snapshots.ShareSnapshot(ctx, c.Account(), id, snapshot.Sharing{Reset: true}))
 }
 
-func encodeLock(p *compute.Snapshot, now time.Time) model.LockedSnapshotsInfo {
+func encodeLock(p *records.Snapshot, now time.Time) model.LockedSnapshotsInfo {
 	l := &p.Lock
 	out := model.LockedSnapshotsInfo{
 		OwnerId: new(p.Account), SnapshotId: new(p.ID), LockState: new(l.State(now)), LockDuration: countOrNil(l.Days),
@@ -99,11 +101,11 @@ func (s *Server) lockSnapshot(ctx context.Context, c *Call, in *model.LockSnapsh
 	if err := checkIDs(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	asked := compute.Lock{Mode: model.Val(in.LockMode), Days: model.Val(in.LockDuration), CoolOff: model.Val(in.CoolOffPeriod)}
+	asked := records.Lock{Mode: model.Val(in.LockMode), Days: model.Val(in.LockDuration), CoolOff: model.Val(in.CoolOffPeriod)}
 	if in.ExpirationDate != nil {
 		asked.Expires = in.ExpirationDate.UnixMilli()
 	}
-	p, err := s.cfg.Compute.LockSnapshot(ctx, c.Account(), id, asked)
+	p, err := s.cfg.Snapshots.LockSnapshot(ctx, c.Account(), id, asked)
 	if err != nil {
 		return nil, err
 	}
@@ -120,14 +122,14 @@ func (s *Server) unlockSnapshot(ctx context.Context, c *Call, in *model.UnlockSn
 	if err := checkIDs(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	return &model.UnlockSnapshotResult{SnapshotId: &id}, s.cfg.Compute.UnlockSnapshot(ctx, c.Account(), id)
+	return &model.UnlockSnapshotResult{SnapshotId: &id}, s.cfg.Snapshots.UnlockSnapshot(ctx, c.Account(), id)
 }
 
 var lockFilters = filter.Set[model.LockedSnapshotsInfo]{Fields: filter.Fields[model.LockedSnapshotsInfo](filterNames("DescribeLockedSnapshots"), nil)}
 
 // describeLockedSnapshots lists the locks of the account's snapshots.
 func (s *Server) describeLockedSnapshots(ctx context.Context, c *Call, in *model.DescribeLockedSnapshotsRequest) (*model.DescribeLockedSnapshotsResult, error) {
-	all, _, err := s.cfg.Compute.Snapshots(ctx, c.Account())
+	all, _, err := s.cfg.Snapshots.Snapshots(ctx, c.Account())
 	if err != nil {
 		return nil, err
 	}
@@ -148,7 +150,7 @@ func (s *Server) modifySnapshotTier(ctx context.Context, c *Call, in *model.Modi
 	if err := checkIDs(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
-	p, err := s.cfg.Compute.ArchiveSnapshot(ctx, c.Account(), id)
+	p, err := s.cfg.Snapshots.ArchiveSnapshot(ctx, c.Account(), id)
 	if err != nil {
 		return nil, err
 	}
@@ -165,7 +167,7 @@ func (s *Server) restoreSnapshotTier(ctx context.Context, c *Call, in *model.Res
 	if permanent == (in.TemporaryRestoreDays != nil) {
 		return nil, queryerr.Combination("Specify either TemporaryRestoreDays or PermanentRestore.")
 	}
-	p, err := s.cfg.Compute.RestoreSnapshot(ctx, c.Account(), id, in.TemporaryRestoreDays)
+	p, err := s.cfg.Snapshots.RestoreSnapshot(ctx, c.Account(), id, in.TemporaryRestoreDays)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +181,7 @@ var tierFilters = filter.Set[model.SnapshotTierStatus]{Fields: filter.Fields[mod
 
 // describeSnapshotTierStatus lists the tiers of the account's snapshots.
 func (s *Server) describeSnapshotTierStatus(ctx context.Context, c *Call, _ *model.DescribeSnapshotTierStatusRequest) (*model.DescribeSnapshotTierStatusResult, error) {
-	all, tagged, err := s.cfg.Compute.Snapshots(ctx, c.Account())
+	all, tagged, err := s.cfg.Snapshots.Snapshots(ctx, c.Account())
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -28,11 +30,11 @@ func (s *Server) volumes(ctx context.Context, c *Call) ([]model.Volume, error) {
 }
 
 // encodeVolume returns the form of a volume in responses.
-func (s *Server) encodeVolume(v *compute.VolumeShown) model.Volume {
+func (s *Server) encodeVolume(v *compute.VolumeDescription) model.Volume {
 	out := model.Volume{
 		VolumeId: new(v.ID), Size: new(v.SizeGiB), SnapshotId: new(v.Snapshot), AvailabilityZone: new(v.Zone),
 		AvailabilityZoneId: new(s.network.ZoneID(v.Zone)), State: new(v.State()), Operator: ownOperator(),
-		CreateTime: new(compute.Time(v.Created)), VolumeType: new(v.Type), Encrypted: new(v.Key.Encrypted()), KmsKeyId: orNil(v.Key.ARN), MultiAttachEnabled: new(v.MultiAttach),
+		CreateTime: new(records.Time(v.Created)), VolumeType: new(v.Type), Encrypted: new(v.Key.Encrypted()), KmsKeyId: orNil(v.Key.ARN), MultiAttachEnabled: new(v.MultiAttach),
 		Tags: encodeTags(v.Tags), Attachments: []model.VolumeAttachment{}, VolumeInitializationRate: countOrNil(v.Rate),
 	}
 	if v.IOPS != 0 {
@@ -108,18 +110,18 @@ var volumeStatusFilters = filter.Set[model.VolumeStatusItem]{Fields: filter.Fiel
 })}
 
 // encodeVolumeStatus returns the status of a volume. It is impaired in the state error, and if it cannot read its snapshot.
-func (s *Server) encodeVolumeStatus(v *compute.Volume) model.VolumeStatusItem {
+func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 	out := model.VolumeStatusItem{
 		VolumeId: new(v.ID), AvailabilityZone: new(v.Zone), AvailabilityZoneId: new(s.network.ZoneID(v.Zone)), Actions: []model.VolumeStatusAction{}, Events: []model.VolumeStatusEvent{},
 	}
 	status, check, initialization := "ok", "passed", "completed"
-	if problem := cmp.Or(v.Error, v.Stalled); problem != "" {
+	if problem := cmp.Or(v.Error, v.FillError); problem != "" {
 		status, check = "impaired", "failed"
 		out.Events = append(out.Events, model.VolumeStatusEvent{EventType: new("potential-data-inconsistency"), Description: &problem})
 	}
 	if v.Filling || v.Creating {
 		initialization = "initializing"
-		out.InitializationStatusDetails = &model.InitializationStatusDetails{InitializationType: new("default"), Progress: new(int64(v.Filled))}
+		out.InitializationStatusDetails = &model.InitializationStatusDetails{InitializationType: new("default"), Progress: new(int64(v.FilledPercent))}
 		if v.Rate > 0 {
 			out.InitializationStatusDetails.InitializationType = new("provisioned-rate")
 		}
@@ -182,16 +184,16 @@ func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolu
 	if err != nil {
 		return nil, err
 	}
-	return new(s.encodeVolume(&compute.VolumeShown{Volume: v, Tags: tagged})), nil
+	return new(s.encodeVolume(&compute.VolumeDescription{Volume: v, Tags: tagged})), nil
 }
 
-func encryption(on *bool, key *string) compute.Encryption {
-	return compute.Encryption{On: model.Val(on), Key: model.Val(key)}
+func encryption(on *bool, key *string) volumekey.Encryption {
+	return volumekey.Encryption{On: model.Val(on), Key: model.Val(key)}
 }
 
-func encodeAttachedVolume(instance string, d *compute.Disk) *model.VolumeAttachment {
+func encodeAttachedVolume(instance string, d *records.Disk) *model.VolumeAttachment {
 	return &model.VolumeAttachment{
-		AttachTime: new(compute.Time(d.Attached)), Device: new(d.Device), InstanceId: new(instance), VolumeId: new(d.Volume),
+		AttachTime: new(records.Time(d.Attached)), Device: new(d.Device), InstanceId: new(instance), VolumeId: new(d.Volume),
 		State: new(cmp.Or(d.State, model.VolumeAttachmentStateAttached)), DeleteOnTermination: new(d.Delete), EbsCardIndex: new(0),
 	}
 }
@@ -252,7 +254,7 @@ func (s *Server) enableVolumeIO(ctx context.Context, c *Call, in *model.EnableVo
 	return done(err)
 }
 
-func encodeModification(v *compute.Volume) model.VolumeModification {
+func encodeModification(v *records.Volume) model.VolumeModification {
 	m := &v.Change
 	out := model.VolumeModification{
 		VolumeId: new(v.ID), ModificationState: new("completed"), Progress: new(int64(100)), StartTime: timeOrNil(m.Started), EndTime: timeOrNil(m.Ended),
@@ -277,7 +279,7 @@ func timeOrNil(ms int64) *time.Time {
 	if ms == 0 {
 		return nil
 	}
-	return new(compute.Time(ms))
+	return new(records.Time(ms))
 }
 
 // modifyVolume grows a volume or changes its type or limits, also while it is in use.

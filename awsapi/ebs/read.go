@@ -43,7 +43,7 @@ func (s *service) list(ctx context.Context, r *awsjson.Request, first, second st
 			return nil, out, exception(validation, "INVALID_PAGE_TOKEN", "The page token is not valid.")
 		}
 	}
-	snapshot, page, err := s.compute.ListBlocks(ctx, r.Who.AccountID, first, second, from, size+1)
+	snapshot, page, err := s.snapshots.ListBlocks(ctx, r.Who.AccountID, first, second, from, size+1)
 	if err != nil {
 		return nil, out, err
 	}
@@ -99,7 +99,7 @@ func (s *service) getSnapshotBlock(ctx context.Context, r *awsjson.Request, _ st
 	if r.Query("blockToken") != token(id, index) {
 		return nil, exception(validation, "INVALID_BLOCK_TOKEN", "The block token is not that of this block.")
 	}
-	data, err := s.compute.GetBlock(ctx, r.Who, id, index)
+	data, err := s.snapshots.GetBlock(ctx, r.Who, id, index)
 	sum := sha256.Sum256(data)
 	header := checksumHeaders(sum[:])
 	header[lengthHeader] = strconv.Itoa(len(data))

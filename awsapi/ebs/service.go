@@ -18,6 +18,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
@@ -33,13 +35,14 @@ const (
 )
 
 type service struct {
-	compute *compute.Service
-	region  string
+	snapshots *snapshot.Service
+	compute   *compute.Service // for tags
+	region    string
 }
 
 // New returns the front end of the EBS direct APIs.
-func New(cfg awshttp.Config, c *compute.Service) (awshttp.Service, error) {
-	s := &service{c, cfg.Region}
+func New(cfg awshttp.Config, snapshots *snapshot.Service, c *compute.Service) (awshttp.Service, error) {
+	s := &service{snapshots, c, cfg.Region}
 	actions := map[string]awsjson.Action{
 		"StartSnapshot":      awsjson.Do(s.startSnapshot),
 		"PutSnapshotBlock":   s.putSnapshotBlock,
@@ -73,18 +76,18 @@ func exceptionOf(err error) error {
 	}
 	name, reason := validation, badValue
 	switch e.Reason {
-	case compute.InvalidValue, compute.ParameterDependency:
-	case compute.InvalidSize, compute.InvalidBlock, compute.UnrelatedSnapshots:
+	case records.InvalidValue, records.ParameterDependency:
+	case records.InvalidSize, records.InvalidBlock, records.UnrelatedSnapshots:
 		reason = string(e.Reason)
-	case compute.WrongState:
+	case records.WrongState:
 		reason = "INVALID_SNAPSHOT_ID"
-	case compute.KeyNotFound, compute.KeyState:
+	case records.KeyNotFound, records.KeyState:
 		reason = "INVALID_CUSTOMER_KEY"
-	case compute.KeyDenied:
+	case records.KeyDenied:
 		name, reason = awsjson.AccessDenied, "DEPENDENCY_ACCESS_DENIED"
-	case compute.SnapshotNotFound:
+	case records.SnapshotNotFound:
 		name, reason = notFound, "SNAPSHOT_NOT_FOUND"
-	case compute.SnapshotLimit:
+	case records.SnapshotLimit:
 		name, reason = overQuota, "DEPENDENCY_SERVICE_QUOTA_EXCEEDED"
 	case "IdempotentParameterMismatch":
 		name = conflict

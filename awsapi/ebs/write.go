@@ -12,7 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/ebs/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/core/chunk"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/idempotency"
@@ -57,10 +59,10 @@ func (s *service) startSnapshot(ctx context.Context, r *awsjson.Request, req *mo
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.compute.StartSnapshot(ctx, r.Who, &compute.StartInput{
+	p, err := s.snapshots.StartSnapshot(ctx, r.Who, &snapshot.StartInput{
 		Token:   idempotency.Token{Account: r.Who.AccountID, Action: r.Action, Token: in.ClientToken, Hash: sha256.Sum256(text), Time: r.Start},
 		SizeGiB: in.VolumeSize, Parent: in.Parent, Description: in.Description, Timeout: awsjson.Or(in.Timeout, defaultTimeout), Tags: tagged,
-		Encryption: compute.Encryption{On: awsjson.Or(in.Encrypted, false), Key: in.KmsKeyArn},
+		Encryption: volumekey.Encryption{On: awsjson.Or(in.Encrypted, false), Key: in.KmsKeyArn},
 	})
 	if err != nil {
 		return nil, err
@@ -68,7 +70,7 @@ func (s *service) startSnapshot(ctx context.Context, r *awsjson.Request, req *mo
 	out := &model.StartSnapshotResponse{
 		SnapshotId: &p.ID, OwnerId: &p.Account, ParentSnapshotId: awsjson.Optional(p.Parent), Status: &p.State,
 		Description: awsjson.Optional(p.Description), KmsKeyArn: awsjson.Optional(p.Key.ARN),
-		StartTime: &awsjson.Time{Time: compute.Time(p.Started)}, VolumeSize: new(int64(p.SizeGiB)), BlockSize: new(int(chunk.Size)),
+		StartTime: &awsjson.Time{Time: records.Time(p.Started)}, VolumeSize: new(int64(p.SizeGiB)), BlockSize: new(int(chunk.Size)),
 	}
 	for _, t := range tagged {
 		out.Tags = append(out.Tags, model.Tag{Key: &t.Key, Value: &t.Value})
@@ -103,7 +105,7 @@ func (s *service) putSnapshotBlock(ctx context.Context, r *awsjson.Request, body
 	if p.err != nil {
 		return nil, p.err
 	}
-	err := s.compute.PutBlock(ctx, r.Who, id, chunk.Block{Index: int64(index), Data: []byte(body)}, sum, progress)
+	err := s.snapshots.PutBlock(ctx, r.Who, id, chunk.Block{Index: int64(index), Data: []byte(body)}, sum, progress)
 	return &awsjson.Reply{Header: checksumHeaders(sum), JSON: awsjson.None{}}, err
 }
 
@@ -119,6 +121,6 @@ func (s *service) completeSnapshot(ctx context.Context, r *awsjson.Request, _ st
 	if p.err != nil {
 		return nil, p.err
 	}
-	err := s.compute.CompleteSnapshot(ctx, r.Who.AccountID, id, count, sum)
-	return &model.CompleteSnapshotResponse{Status: new(compute.SnapshotCompleted)}, err
+	err := s.snapshots.CompleteSnapshot(ctx, r.Who.AccountID, id, count, sum)
+	return &model.CompleteSnapshotResponse{Status: new(records.SnapshotCompleted)}, err
 }

@@ -6,7 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awsapi/rbin/model"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 )
@@ -14,7 +14,7 @@ import (
 // kinds has the kinds of ids by the type of their resources.
 var kinds = map[string]ids.Kind{"EBS_SNAPSHOT": ids.Snapshot, "EC2_IMAGE": ids.Image, "EBS_VOLUME": ids.Volume}
 
-func typeOf(rule *compute.Rule) string {
+func typeOf(rule *records.Rule) string {
 	for name, kind := range kinds {
 		if string(kind) == rule.Kind {
 			return name
@@ -23,15 +23,15 @@ func typeOf(rule *compute.Rule) string {
 	return ""
 }
 
-func decodeResourceTags(list []model.ResourceTag) []compute.Tag {
-	decoded := make([]compute.Tag, len(list))
+func decodeResourceTags(list []model.ResourceTag) []records.Tag {
+	decoded := make([]records.Tag, len(list))
 	for n, t := range list {
-		decoded[n] = compute.Tag{Key: *t.ResourceTagKey, Value: awsjson.Value(t.ResourceTagValue)}
+		decoded[n] = records.Tag{Key: *t.ResourceTagKey, Value: awsjson.Value(t.ResourceTagValue)}
 	}
 	return decoded
 }
 
-func encodeResourceTags(list []compute.Tag) []model.ResourceTag {
+func encodeResourceTags(list []records.Tag) []model.ResourceTag {
 	encoded := make([]model.ResourceTag, len(list))
 	for n, t := range list {
 		encoded[n] = model.ResourceTag{ResourceTagKey: &t.Key, ResourceTagValue: awsjson.Optional(t.Value)}
@@ -40,7 +40,7 @@ func encodeResourceTags(list []compute.Tag) []model.ResourceTag {
 }
 
 // selectResources replaces the lists of tags that say which resources a rule is for. A list that is nil stays.
-func selectResources(rule *compute.Rule, include, exclude []model.ResourceTag) {
+func selectResources(rule *records.Rule, include, exclude []model.ResourceTag) {
 	if include != nil {
 		rule.Include = decodeResourceTags(include)
 	}
@@ -50,7 +50,7 @@ func selectResources(rule *compute.Rule, include, exclude []model.ResourceTag) {
 }
 
 // encodeRule returns the response of GetRule, which has all members of the responses of the actions that change a rule.
-func (s *service) encodeRule(r *awsjson.Request, rule *compute.Rule) *model.GetRuleResponse {
+func (s *service) encodeRule(r *awsjson.Request, rule *records.Rule) *model.GetRuleResponse {
 	out := &model.GetRuleResponse{
 		Identifier: &rule.ID, RuleArn: new(s.arn(r, rule.ID)), Description: &rule.Description,
 		RetentionPeriod: &model.RetentionPeriod{RetentionPeriodValue: &rule.Days, RetentionPeriodUnit: "DAYS"},
@@ -62,8 +62,8 @@ func (s *service) encodeRule(r *awsjson.Request, rule *compute.Rule) *model.GetR
 			UnlockDelay: &model.UnlockDelay{UnlockDelayValue: &rule.UnlockDays, UnlockDelayUnit: "DAYS"},
 		}
 	}
-	if awsjson.Value(out.LockState) == compute.RuleUnlocking {
-		out.LockEndTime = &awsjson.Time{Time: compute.Time(rule.Unlocks)}
+	if awsjson.Value(out.LockState) == records.RuleUnlocking {
+		out.LockEndTime = &awsjson.Time{Time: records.Time(rule.Unlocks)}
 	}
 	return out
 }
@@ -72,7 +72,7 @@ func (s *service) createRule(ctx context.Context, r *awsjson.Request, in *model.
 	given := decodeTags(in.Tags)
 	facts := requestFacts(given)
 	facts["rbin:request/resourcetype"] = []string{in.ResourceType}
-	rule := &compute.Rule{Kind: string(kinds[in.ResourceType]), Description: awsjson.Value(in.Description), Days: *in.RetentionPeriod.RetentionPeriodValue}
+	rule := &records.Rule{Kind: string(kinds[in.ResourceType]), Description: awsjson.Value(in.Description), Days: *in.RetentionPeriod.RetentionPeriodValue}
 	selectResources(rule, in.ResourceTags, in.ExcludeResourceTags)
 	actions := []string{r.Action}
 	if l := in.LockConfiguration; l != nil {
@@ -89,7 +89,7 @@ func (s *service) createRule(ctx context.Context, r *awsjson.Request, in *model.
 	if err := addTags(rule, given); err != nil {
 		return nil, err
 	}
-	if err := s.compute.CreateRule(ctx, r.Who.AccountID, rule); err != nil {
+	if err := s.recycleBin.CreateRule(ctx, r.Who.AccountID, rule); err != nil {
 		return nil, err
 	}
 	out := s.encodeRule(r, rule)
@@ -109,7 +109,7 @@ func (s *service) getRule(ctx context.Context, r *awsjson.Request, _ *model.GetR
 }
 
 func (s *service) updateRule(ctx context.Context, r *awsjson.Request, in *model.UpdateRuleRequest) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, func(rule *compute.Rule) error {
+	return s.change(ctx, r, func(rule *records.Rule) error {
 		if in.ResourceType != "" && in.ResourceType != typeOf(rule) {
 			return invalid("The resource type of a rule cannot be changed.")
 		}
@@ -123,11 +123,11 @@ func (s *service) updateRule(ctx context.Context, r *awsjson.Request, in *model.
 }
 
 func (s *service) lockRule(ctx context.Context, r *awsjson.Request, in *model.LockRuleRequest) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, func(rule *compute.Rule) error { return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue) })
+	return s.change(ctx, r, func(rule *records.Rule) error { return rule.Lock(*in.LockConfiguration.UnlockDelay.UnlockDelayValue) })
 }
 
 func (s *service) unlockRule(ctx context.Context, r *awsjson.Request, _ *model.UnlockRuleRequest) (*model.GetRuleResponse, error) {
-	return s.change(ctx, r, (*compute.Rule).Unlock)
+	return s.change(ctx, r, (*records.Rule).Unlock)
 }
 
 func (s *service) deleteRule(ctx context.Context, r *awsjson.Request, _ *model.DeleteRuleRequest) (*model.DeleteRuleResponse, error) {
@@ -135,20 +135,20 @@ func (s *service) deleteRule(ctx context.Context, r *awsjson.Request, _ *model.D
 	if err != nil {
 		return nil, err
 	}
-	return &model.DeleteRuleResponse{}, s.compute.DeleteRule(ctx, r.Who.AccountID, rule.ID)
+	return &model.DeleteRuleResponse{}, s.recycleBin.DeleteRule(ctx, r.Who.AccountID, rule.ID)
 }
 
 func (s *service) listRules(ctx context.Context, r *awsjson.Request, in *model.ListRulesRequest) (*model.ListRulesResponse, error) {
 	if err := r.Authorize(ctx, iam.Request{Context: map[string][]string{"rbin:request/resourcetype": {in.ResourceType}}}); err != nil {
 		return nil, err
 	}
-	all, err := s.compute.Rules(ctx, r.Who.AccountID)
+	all, err := s.recycleBin.Rules(ctx, r.Who.AccountID)
 	if err != nil {
 		return nil, err
 	}
-	has := func(have []compute.Tag, asked []model.ResourceTag) bool {
+	has := func(have []records.Tag, asked []model.ResourceTag) bool {
 		return len(asked) == 0 ||
-			slices.ContainsFunc(decodeResourceTags(asked), func(t compute.Tag) bool { return slices.Contains(have, t) })
+			slices.ContainsFunc(decodeResourceTags(asked), func(t records.Tag) bool { return slices.Contains(have, t) })
 	}
 	found := []model.RuleSummary{}
 	for _, rule := range all {

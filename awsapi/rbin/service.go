@@ -14,19 +14,20 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/rbin/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/recyclebin"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
 type service struct {
-	compute *compute.Service
-	region  string
+	recycleBin *recyclebin.Service
+	region     string
 }
 
 // New returns the front end of the Recycle Bin.
-func New(cfg awshttp.Config, c *compute.Service) (awshttp.Service, error) {
+func New(cfg awshttp.Config, c *recyclebin.Service) (awshttp.Service, error) {
 	s := &service{c, cfg.Region}
 	return awsjson.New(cfg, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
 		"CreateRule":          awsjson.Do(s.createRule),
@@ -47,13 +48,13 @@ func (s *service) arn(r *awsjson.Request, id string) string {
 }
 
 // find returns the rule in the path of a request, if the sender may perform the action on it with the given tags.
-func (s *service) find(ctx context.Context, r *awsjson.Request, given ...tags.Tag) (*compute.Rule, error) {
+func (s *service) find(ctx context.Context, r *awsjson.Request, given ...tags.Tag) (*records.Rule, error) {
 	id := r.Part(1)
 	if r.Part(0) == "tags" {
 		id = strings.TrimPrefix(id+"/"+r.Part(2), s.arn(r, ""))
 	}
 	facts := requestFacts(given)
-	rule, err := s.compute.Rule(ctx, r.Who.AccountID, id)
+	rule, err := s.recycleBin.Rule(ctx, r.Who.AccountID, id)
 	if err == nil {
 		facts["rbin:attribute/resourcetype"] = []string{typeOf(rule)}
 		for _, t := range rule.Tags {
@@ -64,10 +65,10 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, given ...tags.Ta
 }
 
 // change is like find, and changes the rule.
-func (s *service) change(ctx context.Context, r *awsjson.Request, f func(*compute.Rule) error, given ...tags.Tag) (*model.GetRuleResponse, error) {
+func (s *service) change(ctx context.Context, r *awsjson.Request, f func(*records.Rule) error, given ...tags.Tag) (*model.GetRuleResponse, error) {
 	rule, err := s.find(ctx, r, given...)
 	if err == nil {
-		rule, err = s.compute.ChangeRule(ctx, r.Who.AccountID, rule.ID, f)
+		rule, err = s.recycleBin.ChangeRule(ctx, r.Who.AccountID, rule.ID, f)
 	}
 	if err != nil {
 		return nil, err
@@ -85,23 +86,23 @@ func requestFacts(given []tags.Tag) map[string][]string {
 }
 
 func invalid(format string, args ...any) error {
-	return errs.New(errs.Invalid, compute.RuleInvalid, format, args...)
+	return errs.New(errs.Invalid, records.RuleInvalid, format, args...)
 }
 
-func removeTags(rule *compute.Rule, given []tags.Tag) {
+func removeTags(rule *records.Rule, given []tags.Tag) {
 	for _, t := range given {
-		rule.Tags = slices.DeleteFunc(rule.Tags, func(have compute.Tag) bool { return have.Key == t.Key })
+		rule.Tags = slices.DeleteFunc(rule.Tags, func(have records.Tag) bool { return have.Key == t.Key })
 	}
 }
 
-func addTags(rule *compute.Rule, given []tags.Tag) error {
+func addTags(rule *records.Rule, given []tags.Tag) error {
 	valid, err := tags.New(given)
 	if e, ok := errors.AsType[*errs.E](err); ok {
 		return invalid("%s", e.Msg)
 	}
 	removeTags(rule, valid)
 	for _, t := range valid {
-		rule.Tags = append(rule.Tags, compute.Tag(t))
+		rule.Tags = append(rule.Tags, records.Tag(t))
 	}
 	return err
 }
@@ -127,7 +128,7 @@ func decodeTags(list []model.Tag) (given []tags.Tag) {
 
 func (s *service) tagResource(ctx context.Context, r *awsjson.Request, in *model.TagResourceRequest) (*model.TagResourceResponse, error) {
 	given := decodeTags(in.Tags)
-	_, err := s.change(ctx, r, func(rule *compute.Rule) error { return addTags(rule, given) }, given...)
+	_, err := s.change(ctx, r, func(rule *records.Rule) error { return addTags(rule, given) }, given...)
 	return &model.TagResourceResponse{}, err
 }
 
@@ -136,7 +137,7 @@ func (s *service) untagResource(ctx context.Context, r *awsjson.Request, _ *mode
 	for _, key := range r.QueryAll("tagKeys") {
 		given = append(given, tags.Tag{Key: key})
 	}
-	_, err := s.change(ctx, r, func(rule *compute.Rule) error {
+	_, err := s.change(ctx, r, func(rule *records.Rule) error {
 		removeTags(rule, given)
 		return nil
 	}, given...)

@@ -10,18 +10,19 @@ import (
 	"github.com/aureole-cloud/aureole/awsapi/ssm/model"
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
 type service struct {
-	images *compute.Service
+	images *image.Service
 	region string
 }
 
 // New returns the front end of Systems Manager.
-func New(c awshttp.Config, images *compute.Service) (awshttp.Service, error) {
+func New(c awshttp.Config, images *image.Service) (awshttp.Service, error) {
 	s := &service{images, c.Region}
 	return awsjson.New(c, awsjson.API{Model: model.Service(), Actions: map[string]awsjson.Action{
 		"GetParameter":        awsjson.Do(s.getParameter),
@@ -46,7 +47,7 @@ func (s *service) parameters(ctx context.Context, r *awsjson.Request, names ...s
 	for name, img := range images {
 		all[name] = &model.Parameter{
 			Name: &name, ARN: new(s.arn(name)), Type: new("String"), DataType: new("text"), Value: &img.ID,
-			Version: new(int64(1)), LastModifiedDate: awsjson.Seconds(compute.Time(img.Created)),
+			Version: new(int64(1)), LastModifiedDate: awsjson.Seconds(records.Time(img.Created)),
 		}
 	}
 	return all, err

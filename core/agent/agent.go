@@ -121,7 +121,7 @@ func (a *Agent) openWithoutFiles(context.Context) (parts, error) {
 
 func (a *Agent) openFiles(ctx context.Context) (parts, error) {
 	cfg, dir := &a.cfg, hostfs.Dir(a.cfg.Dir)
-	creator := diskfile.NewCreator(cfg.Compute, cfg.Parallel)
+	creator := diskfile.NewCreator(cfg.Compute.Snapshots, cfg.Parallel)
 	images, err := imagecache.OpenStore(ctx, imagecache.StoreConfig{
 		Dir: dir, Objects: cfg.Objects, Compute: cfg.Compute, Hypervisor: cfg.Hypervisor, Creator: creator, Logger: a.log,
 		Discarded: func(id imagecache.ImageID) { a.images.Enqueue(id, false) },

@@ -7,7 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
@@ -27,7 +27,7 @@ type Config struct {
 	Region     string
 	Dir        string // absolute path of the directory for disks, consoles and cached images
 	Store      kv.Store
-	Compute    *compute.Service
+	Compute    *controlplane.Services
 	Network    *network.Service
 	Hypervisor hypervisor.Driver
 	// Net opens the host's network. It is nil if VMs have no network, as test instances.

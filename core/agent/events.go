@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/instance"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -18,24 +18,24 @@ import (
 // enqueueChanged passes each row of a commit to the controller that the row concerns.
 func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	for _, row := range ev.Deletes {
-		if id, ok := compute.BoundTo(a.cfg.Host, row); ok && a.lease.held.Load() { // it may have gone to another host
+		if id, ok := records.AssignmentOn(a.cfg.Host, row); ok && a.lease.held.Load() { // it may have gone to another host
 			a.instances.Enqueue(instance.ID(id), true)
 		}
 	}
 	for _, p := range ev.Puts {
-		if compute.IsInstanceOrVolume(p.Key) {
+		if records.IsInstanceOrVolume(p.Key) {
 			a.lease.fence.recordsChanged()
-		} else if id, ok := compute.BoundTo(a.cfg.Host, p.Key); ok {
+		} else if id, ok := records.AssignmentOn(a.cfg.Host, p.Key); ok {
 			a.instances.Enqueue(instance.ID(id), true)
-		} else if id, ok := compute.VolumeWorkOn(a.cfg.Host, p.Key); ok {
+		} else if id, ok := records.VolumeWorkOn(a.cfg.Host, p.Key); ok {
 			a.volumes.Enqueue(volume.ID(id), true)
-		} else if _, ok := compute.LeftOn(a.cfg.Host, p.Key); ok {
+		} else if _, ok := records.ObsoleteVolumeOn(a.cfg.Host, p.Key); ok {
 			a.volumes.VolumeDeparted()
-		} else if compute.IsHost(p.Key) {
+		} else if records.IsHost(p.Key) {
 			a.volumes.HostsChanged()
-		} else if compute.IsFastRestore(p.Key) {
+		} else if records.IsFastRestore(p.Key) {
 			a.images.FastRestoresChanged()
-		} else if id, ok := compute.ImageOf(p.Key); ok {
+		} else if id, ok := records.ImageOf(p.Key); ok {
 			a.images.Enqueue(imagecache.ImageID(id), true)
 		}
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/instance"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 )
@@ -36,7 +36,7 @@ type guestFence interface {
 // over.
 type noFence struct{}
 
-func (noFence) EnsureFenced(context.Context, *compute.Instance) error { return nil }
+func (noFence) EnsureFenced(context.Context, *records.Instance) error { return nil }
 func (noFence) extend(context.Context, time.Duration) error           { return nil }
 func (noFence) thaw(context.Context) error                            { return nil }
 func (noFence) enqueueUnfenced(context.Context) error                 { return nil }
@@ -70,11 +70,11 @@ func (k *kernelFence) extend(ctx context.Context, deadline time.Duration) error 
 func (k *kernelFence) recordsChanged() { k.allFenced.Store(false) }
 
 // EnsureFenced puts the emulator of an instance behind the fence if it needs that, and only then tells the store.
-func (k *kernelFence) EnsureFenced(ctx context.Context, i *compute.Instance) error {
+func (k *kernelFence) EnsureFenced(ctx context.Context, i *records.Instance) error {
 	if !k.leased.Load() && !i.Fenced {
 		return nil
 	}
-	if need, err := k.cfg.Compute.NeedFence(ctx, i); err != nil || len(need) == 0 {
+	if need, err := k.cfg.Compute.Hosting.NeedFence(ctx, i); err != nil || len(need) == 0 {
 		return err
 	}
 	pid, err := k.cfg.Hypervisor.Process(i.ID)
@@ -87,7 +87,7 @@ func (k *kernelFence) EnsureFenced(ctx context.Context, i *compute.Instance) err
 	if i.Fenced {
 		return nil
 	}
-	return k.cfg.Compute.Report(ctx, i.Account, i.ID, compute.Observation{Seen: compute.SeenFenced, Boot: i.Boot, Host: k.cfg.Host})
+	return k.cfg.Compute.Hosting.Report(ctx, i.Account, i.ID, records.Observation{Kind: records.ObservedFenced, Boot: i.Boot, Host: k.cfg.Host})
 }
 
 // enqueueUnfenced enqueues the instances that lack a fence. While no record changes it reads none, because the reads of
@@ -96,9 +96,9 @@ func (k *kernelFence) enqueueUnfenced(ctx context.Context) error {
 	if k.allFenced.Swap(true) {
 		return nil
 	}
-	bound, err := k.cfg.Compute.Bound(ctx, k.cfg.Host)
+	bound, err := k.cfg.Compute.Hosting.InstancesOn(ctx, k.cfg.Host)
 	if err == nil {
-		bound, err = k.cfg.Compute.NeedFence(ctx, slices.DeleteFunc(bound, func(i *compute.Instance) bool { return i.Fenced || i.State != compute.Running })...)
+		bound, err = k.cfg.Compute.Hosting.NeedFence(ctx, slices.DeleteFunc(bound, func(i *records.Instance) bool { return i.Fenced || i.State != records.Running })...)
 	}
 	if err != nil || len(bound) > 0 {
 		k.allFenced.Store(false)
@@ -144,8 +144,8 @@ func frozen(hv hypervisor.Driver, id string) bool {
 var errTaken = errors.New("agent: the instance may no longer run on this host")
 
 func (k *kernelFence) mayRun(ctx context.Context, id string) error {
-	i, err := k.cfg.Compute.Get(ctx, k.cfg.Host, id)
-	if err == nil && (i == nil || i.State == compute.Stopped) {
+	i, err := k.cfg.Compute.Hosting.Get(ctx, k.cfg.Host, id)
+	if err == nil && (i == nil || i.State == records.Stopped) {
 		return errTaken
 	}
 	return err

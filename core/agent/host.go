@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 )
 
 // registerHost stores the capacity of the host. It reports whether the instances were last started in an earlier boot.
@@ -17,8 +17,8 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("capacity of the host: %w", err)
 	}
-	h := compute.Host{
-		ID: cfg.Host, Zones: cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: cfg.Kind, State: compute.HostUp,
+	h := records.Host{
+		ID: cfg.Host, Zones: cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: cfg.Kind, State: records.HostUp,
 		VCPUs: cfg.VCPUs, MemoryMiB: cfg.MemoryMiB, BootID: bootID(), Address: cfg.Address(), Further: furtherAddresses(cfg),
 	}
 	if h.VCPUs == 0 {
@@ -27,7 +27,7 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 	if h.MemoryMiB == 0 {
 		h.MemoryMiB = have.Memory >> 20
 	}
-	before, err := cfg.Compute.SetHost(ctx, h)
+	before, err := cfg.Compute.Hosting.SetHost(ctx, h)
 	if err != nil {
 		return false, err
 	}
@@ -56,13 +56,13 @@ func bootID() string {
 const maxFurther = 1024
 
 // storeAddresses brings the addresses in the record of this host up to date.
-func storeAddresses(ctx context.Context, cfg *Config, h compute.Host) error {
+func storeAddresses(ctx context.Context, cfg *Config, h records.Host) error {
 	address, further := cfg.Address(), furtherAddresses(cfg)
 	if h.Address == address && slices.Equal(h.Further, further) {
 		return nil
 	}
 	h.Address, h.Further = address, further
-	_, err := cfg.Compute.SetHost(ctx, h)
+	_, err := cfg.Compute.Hosting.SetHost(ctx, h)
 	return err
 }
 

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -32,7 +32,7 @@ type hostLease struct {
 // acquire renews the lease if the host needs one. It comes before all other work, because libvirt's calls hang while an
 // emulator is stopped.
 func (l *hostLease) acquire(ctx context.Context) error {
-	h, err := l.cfg.Compute.Host(ctx, l.cfg.Host)
+	h, err := l.cfg.Compute.Hosting.Host(ctx, l.cfg.Host)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (l *hostLease) renew(ctx context.Context) error {
 	defer cancel()
 	deadline := fence.Now() + l.cfg.Lease
 	// Until this process has set the fence, that may have the deadline of an earlier one with a longer lease.
-	if err := l.cfg.Compute.RenewLease(ctx, l.cfg.Host, l.cfg.Lease, l.held.Load()); err != nil {
+	if err := l.cfg.Compute.Hosting.RenewLease(ctx, l.cfg.Host, l.cfg.Lease, l.held.Load()); err != nil {
 		return err
 	}
 	if err := l.fence.extend(ctx, deadline); err != nil {
@@ -86,7 +86,7 @@ func (l *hostLease) renew(ctx context.Context) error {
 
 // checkHost continues or ends the guests that the fence has stopped, and then stores the state of the host.
 func (l *hostLease) checkHost(ctx context.Context) error {
-	h, err := l.cfg.Compute.Host(ctx, l.cfg.Host)
+	h, err := l.cfg.Compute.Hosting.Host(ctx, l.cfg.Host)
 	if err != nil {
 		return err
 	}
@@ -100,8 +100,8 @@ func (l *hostLease) checkHost(ctx context.Context) error {
 	if l.cfg.Hypervisor.Down() != nil {
 		problem = "its hypervisor does not answer"
 	}
-	if h.State == compute.HostLost || h.Problem != problem {
-		return l.cfg.Compute.SetHostState(ctx, h, problem)
+	if h.State == records.HostLost || h.Problem != problem {
+		return l.cfg.Compute.Hosting.SetHostState(ctx, h, problem)
 	}
 	return l.fence.enqueueUnfenced(ctx)
 }

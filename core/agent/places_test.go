@@ -15,6 +15,9 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -26,7 +29,7 @@ import (
 // host is a cloud of one host, whose machines are those of the in-memory driver.
 type host struct {
 	*testing.T
-	compute *compute.Service
+	compute *controlplane.Services
 	driver  *slowStarts
 	who     iam.Principal
 	image   string
@@ -100,7 +103,7 @@ func newHost(t *testing.T, parallel int) *host {
 		Zones: []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}}, PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/16")}})
 	h.must(err)
 	t.Cleanup(nets.Close)
-	h.compute, err = compute.Open(ctx, compute.Config{
+	h.compute, err = controlplane.Open(ctx, controlplane.Config{
 		Store: store, Network: nets, IAM: people, Objects: noObjects{}, Scratch: t.TempDir(),
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 1, MemoryMiB: 512, Architectures: []string{"x86_64"}}, name == "t3.nano"
@@ -111,10 +114,10 @@ func newHost(t *testing.T, parallel int) *host {
 	})
 	h.must(err)
 	t.Cleanup(h.compute.Close)
-	parts := []compute.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
-	img, err := h.compute.AddImage(ctx, h.who.AccountID, compute.ImageSpec{Name: "image"}, func() (compute.Part, error) {
+	parts := []image.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
+	img, err := h.compute.Images.AddImage(ctx, h.who.AccountID, image.ImageSpec{Name: "image"}, func() (image.Part, error) {
 		if len(parts) == 0 {
-			return compute.Part{}, io.EOF
+			return image.Part{}, io.EOF
 		}
 		p := parts[0]
 		parts = nil
@@ -151,7 +154,7 @@ func (h *host) must(err error) {
 
 func (h *host) launch(n int) (ids []string) {
 	h.Helper()
-	res, err := h.compute.Run(h.Context(), h.who, &compute.RunInput{Image: h.image, Type: "t3.nano", Min: n, Max: n, Interfaces: []compute.InterfaceRequest{{}}})
+	res, err := h.compute.Instances.Run(h.Context(), h.who, &compute.RunInput{Image: h.image, Type: "t3.nano", Min: n, Max: n, Interfaces: []compute.InterfaceRequest{{}}})
 	h.must(err)
 	for _, i := range res.Instances {
 		ids = append(ids, i.ID)
@@ -160,12 +163,12 @@ func (h *host) launch(n int) (ids []string) {
 }
 
 // become waits until instances are in a state.
-func (h *host) become(want compute.State, ids ...string) {
+func (h *host) become(want records.State, ids ...string) {
 	h.Helper()
 	deadline := time.Now().Add(time.Minute)
 	for _, id := range ids {
 		for {
-			i, err := h.compute.Instance(h.Context(), h.who.AccountID, id)
+			i, err := h.compute.Instances.Instance(h.Context(), h.who.AccountID, id)
 			h.must(err)
 			if i.State == want {
 				break
@@ -184,40 +187,40 @@ func TestSlowStarts(t *testing.T) {
 	const parallel = 3
 	h := newHost(t, parallel)
 	running := h.launch(2)
-	h.become(compute.Running, running...)
+	h.become(records.Running, running...)
 
 	h.driver.set(true)
 	slow := h.launch(1)
 	<-h.driver.begun
 	h.driver.set(false)
 	beside := h.launch(2)
-	h.become(compute.Running, beside...) // there are places for them
+	h.become(records.Running, beside...) // there are places for them
 
 	h.driver.set(true)
 	slow = append(slow, h.launch(2*parallel)...) // now there are none
 	for range parallel - 1 {
 		<-h.driver.begun
 	}
-	_, err := h.compute.Stop(t.Context(), h.who.AccountID, running[:1], false)
+	_, err := h.compute.Instances.Stop(t.Context(), h.who.AccountID, running[:1], false)
 	h.must(err)
-	h.become(compute.Stopped, running[0])
-	_, err = h.compute.Terminate(t.Context(), h.who.AccountID, running[1:])
+	h.become(records.Stopped, running[0])
+	_, err = h.compute.Instances.Terminate(t.Context(), h.who.AccountID, running[1:])
 	h.must(err)
-	h.become(compute.Terminated, running[1])
+	h.become(records.Terminated, running[1])
 	for range len(h.driver.begun) {
 		t.Errorf("%s comes up beside %d others", <-h.driver.begun, parallel)
 	}
 	first, last := slow[:len(slow)-2], slow[len(slow)-2:]
-	_, err = h.compute.Terminate(t.Context(), h.who.AccountID, last)
+	_, err = h.compute.Instances.Terminate(t.Context(), h.who.AccountID, last)
 	h.must(err)
 
 	close(h.driver.let)
-	h.become(compute.Terminated, last...)
-	h.become(compute.Running, first...)
+	h.become(records.Terminated, last...)
+	h.become(records.Running, first...)
 	rest := slices.Concat(first, beside, running[:1])
-	_, err = h.compute.Terminate(t.Context(), h.who.AccountID, rest)
+	_, err = h.compute.Instances.Terminate(t.Context(), h.who.AccountID, rest)
 	h.must(err)
-	h.become(compute.Terminated, rest...)
+	h.become(records.Terminated, rest...)
 	left, err := h.driver.List(t.Context())
 	h.must(err)
 	if len(left) > 0 {
@@ -235,9 +238,9 @@ func TestDelayIsExplained(t *testing.T) {
 		h.driver.failWith(cause)
 		id := h.launch(1)[0]
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
-			i, err := h.compute.Instance(t.Context(), h.who.AccountID, id)
+			i, err := h.compute.Instances.Instance(t.Context(), h.who.AccountID, id)
 			h.must(err)
-			if i.Reason.Message == want && i.State == compute.Pending {
+			if i.Reason.Message == want && i.State == records.Pending {
 				break
 			}
 			if time.Now().After(deadline) {
@@ -245,13 +248,13 @@ func TestDelayIsExplained(t *testing.T) {
 			}
 		}
 		h.driver.failWith(nil)
-		h.become(compute.Running, id)
-		if i, err := h.compute.Instance(t.Context(), h.who.AccountID, id); err != nil || i.Reason != (compute.Reason{}) {
+		h.become(records.Running, id)
+		if i, err := h.compute.Instances.Instance(t.Context(), h.who.AccountID, id); err != nil || i.Reason != (records.Reason{}) {
 			t.Errorf("it runs and gives the reason %+v, %v", i.Reason, err)
 		}
-		_, err := h.compute.Terminate(t.Context(), h.who.AccountID, []string{id})
+		_, err := h.compute.Instances.Terminate(t.Context(), h.who.AccountID, []string{id})
 		h.must(err)
-		h.become(compute.Terminated, id)
+		h.become(records.Terminated, id)
 	}
 }
 
@@ -265,8 +268,8 @@ func (d *slowStarts) failWith(err error) {
 func TestBootIsInterrupted(t *testing.T) {
 	h, ctx := newHost(t, 1), t.Context()
 	id := h.launch(1)[0]
-	h.become(compute.Running, id)
-	h.must(errors.Join(h.agent.Close(), h.driver.Destroy(ctx, id), h.driver.Undefine(ctx, id), h.compute.HostBooted(ctx, "host-1", "earlier")))
+	h.become(records.Running, id)
+	h.must(errors.Join(h.agent.Close(), h.driver.Destroy(ctx, id), h.driver.Undefine(ctx, id), h.compute.Hosting.HostBooted(ctx, "host-1", "earlier")))
 	h.driver.set(true)
 	h.open()
 	<-h.driver.begun
@@ -274,7 +277,7 @@ func TestBootIsInterrupted(t *testing.T) {
 	h.driver.set(false)
 	h.open()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		stored, err := h.compute.Host(ctx, "host-1")
+		stored, err := h.compute.Hosting.Host(ctx, "host-1")
 		h.must(err)
 		m, err := h.driver.Get(ctx, id)
 		if m.State == hypervisor.StateRunning && stored.BootID != "earlier" {
@@ -284,7 +287,7 @@ func TestBootIsInterrupted(t *testing.T) {
 			t.Fatalf("machine %+v, %v; boot %s", m, err, stored.BootID)
 		}
 	}
-	_, err := h.compute.Terminate(ctx, h.who.AccountID, []string{id})
+	_, err := h.compute.Instances.Terminate(ctx, h.who.AccountID, []string{id})
 	h.must(err)
-	h.become(compute.Terminated, id)
+	h.become(records.Terminated, id)
 }

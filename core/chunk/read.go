@@ -17,7 +17,7 @@ import (
 func (s *Store) Read(ctx context.Context, id string, k Key, index int64) ([]byte, error) {
 	var h Hash
 	var object string
-	err := s.run(ctx, func(t *tx) {
+	err := s.view(ctx, func(t *tx) {
 		t.require(id, sealed)
 		if h = t.page(t.get(mapRow(id, index/pageBlocks)))[uint64(index)%pageBlocks]; h != (Hash{}) {
 			_, object = t.count(chunkRow(h), 0)
@@ -84,7 +84,7 @@ func (s *Store) Diff(ctx context.Context, first, second string, from int64) iter
 		for n := from / pageBlocks; n != math.MaxInt64; {
 			var a, b *page
 			at := n
-			err := s.run(ctx, func(t *tx) {
+			err := s.view(ctx, func(t *tx) {
 				n = math.MaxInt64
 				for _, id := range []string{first, second} {
 					if id == "" {

@@ -10,7 +10,7 @@ import (
 // verify reads the chunks that have some of the content already. It returns the objects of those that are damaged.
 func (s *Store) verify(ctx context.Context, k Key, content map[Hash][]byte) (map[Hash]string, error) {
 	objects := map[Hash]string{}
-	err := s.run(ctx, func(t *tx) {
+	err := s.view(ctx, func(t *tx) {
 		for h := range content {
 			if object := t.object(h); object != "" {
 				objects[h] = object
@@ -59,12 +59,12 @@ func (s *Store) Repair(ctx context.Context, id string, k Key, disk io.ReaderAt) 
 		return err
 	}
 	var rows []string
-	if err := s.run(ctx, func(t *tx) { rows = t.list(mapPrefix(id), "", math.MaxInt) }); err != nil {
+	if err := s.view(ctx, func(t *tx) { rows = t.list(mapPrefix(id), "", math.MaxInt) }); err != nil {
 		return err
 	}
 	for _, row := range rows {
 		var p *page
-		if err := s.run(ctx, func(t *tx) { p = t.page(t.get(row)) }); err != nil {
+		if err := s.view(ctx, func(t *tx) { p = t.page(t.get(row)) }); err != nil {
 			return err
 		}
 		blocks := func(yield func(int64, bool) bool) {

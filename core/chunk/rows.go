@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -46,10 +47,14 @@ func pageNumber(row string) int64 { return int64(binary.BigEndian.Uint64([]byte(
 // it reads nothing, and the error is the result of the transaction.
 type tx struct {
 	v       kv.View
-	b       kv.Batch
+	b       *kv.Batch
 	rows    map[string]string // empty if the row is absent
 	changed map[string]bool
 	err     error
+}
+
+func newTx(v kv.View, b *kv.Batch) *tx {
+	return &tx{v: v, b: b, rows: map[string]string{}, changed: map[string]bool{}}
 }
 
 func (t *tx) fail(err error) { t.err = cmp.Or(t.err, err) }
@@ -185,39 +190,29 @@ func (t *tx) replacePage(row string, p *page) (released []Hash) {
 	return released
 }
 
-// run calls f with a transaction and commits what it has changed.
-func (s *Store) run(ctx context.Context, f func(*tx)) error {
-	v, err := s.kv.View(ctx, kv.Control)
-	if err != nil {
-		return err
-	}
-	t := &tx{v: v, rows: map[string]string{}, changed: map[string]bool{}}
-	f(t)
-	if err := errors.Join(t.err, v.Close()); err != nil || len(t.changed) == 0 {
-		return err
-	}
-	for row := range t.changed {
-		if value := t.rows[row]; value != "" {
-			t.b.Put([]byte(row), []byte(value))
-		} else {
-			t.b.Delete([]byte(row))
-		}
-	}
-	_, err = s.kv.Commit(ctx, kv.Control, &t.b)
-	return err
+// view calls f with a transaction that only reads.
+func (s *Store) view(ctx context.Context, f func(*tx)) error {
+	return controlstore.View(ctx, s.kv, "chunk.view", func(v kv.View) error {
+		t := newTx(v, new(kv.Batch))
+		f(t)
+		return t.err
+	})
 }
 
-// maxTries is how often a change is tried if other commits conflict with it.
-const maxTries = 64
-
-// update is like run, and begins again after a conflict.
-func (s *Store) update(ctx context.Context, f func(*tx)) (err error) {
+// update calls f with a transaction and commits what f has changed. After a conflict it calls f again.
+func (s *Store) update(ctx context.Context, f func(*tx)) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for range maxTries {
-		if err = s.run(ctx, f); !errors.Is(err, kv.ErrConditionFailed) {
-			break
+	return controlstore.UpdateView(ctx, s.kv, "chunk.update", func(v kv.View, b *kv.Batch) error {
+		t := newTx(v, b)
+		f(t)
+		for row := range t.changed {
+			if value := t.rows[row]; value != "" {
+				b.Put([]byte(row), []byte(value))
+			} else {
+				b.Delete([]byte(row))
+			}
 		}
-	}
-	return err
+		return t.err
+	})
 }

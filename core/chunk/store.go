@@ -156,7 +156,7 @@ func (s *Store) Delete(ctx context.Context, id string) error {
 
 // Maps returns the ids of all maps, also of those whose deletion was interrupted.
 func (s *Store) Maps(ctx context.Context) (all []string, err error) {
-	err = s.run(ctx, func(t *tx) {
+	err = s.view(ctx, func(t *tx) {
 		for _, row := range t.list(rowHead, "", math.MaxInt) {
 			all = append(all, row[len(rowHead):])
 		}

@@ -27,6 +27,9 @@ const writeAtOnce = 32
 // errReleased means that a chunk or an object went away between the look for it and the commit.
 var errReleased = errors.New("chunk: released during a write")
 
+// maxUploads is how often Write uploads its blocks if their chunks are released meanwhile.
+const maxUploads = 64
+
 // Write sets blocks of an open map, all or none. It uploads those whose content is not stored yet, or is damaged;
 // that repairs all maps with it.
 func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (err error) {
@@ -45,7 +48,7 @@ func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (e
 	if err != nil {
 		return err
 	}
-	for range maxTries {
+	for range maxUploads {
 		var objects map[Hash]string
 		if objects, err = s.upload(ctx, id, k, content, damaged); err == nil {
 			err = s.update(ctx, func(t *tx) { t.link(id, hashes, objects, damaged) })

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -18,76 +19,76 @@ type InstanceChange struct {
 	NoStop           *bool
 	EBSOptimized     *bool
 	CPUCredits       *string
-	Metadata         *MetadataOptions // empty fields stay as they are
-	Disks            map[string]bool  // by device name: whether the volume is deleted with the instance
+	Metadata         *records.MetadataOptions // empty fields stay as they are
+	Disks            map[string]bool          // by device name: whether the volume is deleted with the instance
 }
 
 // Modify changes attributes of an instance. Attributes of the virtual hardware can change only while the instance is
 // stopped.
-func (s *Service) Modify(ctx context.Context, account, id string, c InstanceChange) (*Instance, error) {
+func (s *Service) Modify(ctx context.Context, account, id string, c InstanceChange) (*records.Instance, error) {
 	if err := c.check(); err != nil {
 		return nil, err
 	}
-	var out *Instance
-	err := s.transact(ctx, "compute.Modify", func(v kv.View, b *kv.Batch) error {
-		found, err := findAll(v, account, []string{id})
+	var out *records.Instance
+	err := s.store.Update(ctx, "compute.Modify", func(v kv.View, b *kv.Batch) error {
+		found, err := records.FindInstances(v, account, []string{id})
 		if err != nil {
 			return err
 		}
 		before, i := *found[0].Instance, found[0].Instance
-		if i.State == Terminated || i.State == ShuttingDown {
-			return incorrectState(i, "modified")
+		if i.State == records.Terminated || i.State == records.ShuttingDown {
+			return records.InstanceStateError(i, "modified")
 		}
-		if (c.Type != nil || c.UserData != nil || c.EBSOptimized != nil) && i.State != Stopped {
-			return errs.New(errs.Conflict, IncorrectState, "The instance '%s' is not in the 'stopped' state.", i.ID).On(i.ID)
+		if (c.Type != nil || c.UserData != nil || c.EBSOptimized != nil) && i.State != records.Stopped {
+			return errs.New(errs.Conflict, records.IncorrectState, "The instance '%s' is not in the 'stopped' state.", i.ID).On(i.ID)
 		}
 		if c.Type != nil && i.Hibernated {
-			return i.errHibernated()
+			return i.HibernatedError()
 		}
 		if err := s.modify(i, &c); err != nil {
 			return err
 		}
 		out = i
-		ch := s.begin(v, b, account)
-		if err := ch.put(&before, found[0].rev, i); err != nil {
+		ch := s.store.Begin(v, b, account)
+		if err := ch.PutInstance(&before, found[0].Revision, i); err != nil {
 			return err
 		}
-		return ch.finish()
+		return ch.Finish()
 	})
 	return out, err
 }
 
 func (c *InstanceChange) check() error {
 	if c.UserData != nil && len(*c.UserData) > MaxUserData {
-		return invalidValue("User data is limited to %d bytes", MaxUserData)
+		return records.InvalidValuef("User data is limited to %d bytes", MaxUserData)
 	}
 	if b := c.ShutdownBehavior; b != nil && *b != "stop" && *b != "terminate" {
-		return invalidValue("Value (%s) for parameter instanceInitiatedShutdownBehavior is invalid. Unknown instance initiated shutdown behavior.", *b)
+		return records.InvalidValuef("Value (%s) for parameter instanceInitiatedShutdownBehavior is invalid. Unknown instance initiated shutdown behavior.", *b)
 	}
 	if b := c.CPUCredits; b != nil && *b != "standard" && *b != "unlimited" {
 		return invalidCredits(*b)
 	}
 	if c.Metadata != nil {
-		return c.Metadata.check()
+		return checkMetadataOptions(*c.Metadata)
 	}
 	return nil
 }
 
-func (s *Service) modify(i *Instance, c *InstanceChange) error {
+func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 	if c.Type != nil {
 		t, ok := s.cfg.Types(*c.Type)
 		if !ok {
-			return errs.New(errs.Invalid, InvalidAttribute, "Invalid value '%s' for InstanceType.", *c.Type)
+			return errs.New(errs.Invalid, records.InvalidAttribute, "Invalid value '%s' for InstanceType.", *c.Type)
 		}
 		if !t.supports(i.Architecture) {
-			return invalidValue("The architecture '%s' of the instance type %s does not match that of the instance, '%s'.", strings.Join(t.Architectures, ", "), t.Name, i.Architecture)
+			return records.InvalidValuef("The architecture '%s' of the instance type %s does not match that of the instance, '%s'.", strings.Join(t.Architectures, ", "), t.Name, i.Architecture)
 		}
 		i.Type, i.VCPUs, i.MemoryMiB = t.Name, t.VCPUs, t.MemoryMiB
 		i.CPUCredits = t.Credits
 	}
 	if c.CPUCredits != nil {
 		if i.CPUCredits == "" {
-			return errs.New(errs.Invalid, CreditsUnsupported, "The instance type %s does not support CPU credits.", i.Type).On(i.ID)
+			return errs.New(errs.Invalid, records.CreditsUnsupported, "The instance type %s does not support CPU credits.", i.Type).On(i.ID)
 		}
 		i.CPUCredits = *c.CPUCredits
 	}
@@ -98,12 +99,12 @@ func (s *Service) modify(i *Instance, c *InstanceChange) error {
 	set(&i.NoTerminate, c.NoTerminate)
 	set(&i.NoStop, c.NoStop)
 	set(&i.EBSOptimized, c.EBSOptimized)
-	for device, goes := range c.Disks {
-		n := slices.IndexFunc(i.Disks, func(d Disk) bool { return d.Device == device && !d.Leaving() })
+	for device, deleteWithInstance := range c.Disks {
+		n := slices.IndexFunc(i.Disks, func(d records.Disk) bool { return d.Device == device && !d.Leaving() })
 		if n < 0 {
-			return errs.New(errs.Invalid, InvalidAttribute, "No device is currently mapped at %s", device)
+			return errs.New(errs.Invalid, records.InvalidAttribute, "No device is currently mapped at %s", device)
 		}
-		i.Disks[n].Delete = goes
+		i.Disks[n].Delete = deleteWithInstance
 	}
 	if m := c.Metadata; m != nil {
 		setIf(&i.Metadata.Tokens, m.Tokens)
@@ -126,4 +127,28 @@ func setIf[T comparable](to *T, v T) {
 	if v != zero {
 		*to = v
 	}
+}
+
+// checkMetadataOptions refuses invalid metadata options. Empty fields are valid and mean defaults.
+func checkMetadataOptions(m records.MetadataOptions) error {
+	for _, f := range []struct {
+		name, value string
+		allowed     [2]string
+	}{
+		{"HttpTokens", m.Tokens, [2]string{"optional", "required"}},
+		{"HttpEndpoint", m.Endpoint, [2]string{"enabled", "disabled"}},
+		{"HttpProtocolIpv6", m.IPv6, [2]string{"enabled", "disabled"}},
+		{"InstanceMetadataTags", m.Tags, [2]string{"enabled", "disabled"}},
+	} {
+		if f.value != "" && f.value != f.allowed[0] && f.value != f.allowed[1] {
+			return records.InvalidValuef("Value (%s) for parameter %s is invalid.", f.value, f.name)
+		}
+	}
+	if m.HopLimit != 0 && (m.HopLimit < 1 || m.HopLimit > 64) {
+		return records.InvalidValuef("Value (%d) for parameter HttpPutResponseHopLimit is invalid. It must be between 1 and 64.", m.HopLimit)
+	}
+	if m.IPv6 == "enabled" {
+		return records.Unsupportedf("Metadata over IPv6 is not built.")
+	}
+	return nil
 }

@@ -3,9 +3,9 @@ package compute
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
@@ -17,13 +17,13 @@ import (
 // until f returns false. Terminated instances are included as long as they are visible. All instances come from one
 // snapshot, and Each reads no more rows than f is called for. When f gets an instance, reads of the network include the
 // instance's last change. f must not change the instance or the tags: they are shared.
-func (s *Service) Each(ctx context.Context, account, after string, f func(*Instance, tags.Set) bool) error {
-	err := s.view(ctx, func(v kv.View) (err error) {
+func (s *Service) Each(ctx context.Context, account, after string, f func(*records.Instance, tags.Set) bool) error {
+	err := s.store.View(ctx, func(v kv.View) (err error) {
 		tagged := tags.NewCursor(v, account)
 		defer func() { err = errors.Join(err, tagged.Close()) }()
-		bounds := span(rowInstance + account)
+		bounds := records.PrefixRange(records.InstancePrefix + account)
 		if after != "" {
-			bounds.Lower = append(instanceRow(account, after), 0)
+			bounds.Lower = append(records.InstanceRow(account, after), 0)
 		}
 		it := v.Scan(bounds)
 		defer func() { err = errors.Join(err, it.Close()) }()
@@ -46,10 +46,10 @@ func (s *Service) Each(ctx context.Context, account, after string, f func(*Insta
 }
 
 // EachOf is like Each for the given ids, in their order. It skips ids that do not exist.
-func (s *Service) EachOf(ctx context.Context, account string, ids []string, f func(*Instance, tags.Set) bool) error {
-	err := s.view(ctx, func(v kv.View) error {
+func (s *Service) EachOf(ctx context.Context, account string, ids []string, f func(*records.Instance, tags.Set) bool) error {
+	err := s.store.View(ctx, func(v kv.View) error {
 		for _, id := range ids {
-			row := instanceRow(account, id)
+			row := records.InstanceRow(account, id)
 			val, err := v.Get(row)
 			if errors.Is(err, kv.ErrNotFound) {
 				continue
@@ -76,30 +76,17 @@ func (s *Service) EachOf(ctx context.Context, account string, ids []string, f fu
 
 // listed is like decoded, but first waits until the network in memory has the commit that wrote the row. Otherwise a stopped
 // instance could show its public address.
-func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (*Instance, error) {
-	if err := s.cfg.Network.Await(ctx, rev); err != nil {
+func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (*records.Instance, error) {
+	if err := s.store.Network().Await(ctx, rev); err != nil {
 		return nil, err
 	}
-	return s.decoded(key, value, rev)
-}
-
-// decoded returns the instance that a row holds, from the cache if possible.
-func (s *Service) decoded(key, value []byte, rev kv.Index) (*Instance, error) {
-	if i, ok := s.known.get(key, rev); ok {
-		return i, nil
-	}
-	i := new(Instance)
-	if err := schema.Decode(value, i); err != nil {
-		return nil, fmt.Errorf("row %q: %w", key, err)
-	}
-	s.known.set(key, rev, i)
-	return i, nil
+	return s.store.DecodeInstance(key, value, rev)
 }
 
 // Instances returns all instances of an account. Like those of Each, they are shared and must not be changed.
-func (s *Service) Instances(ctx context.Context, account string) ([]*Instance, error) {
-	var all []*Instance
-	err := s.Each(ctx, account, "", func(i *Instance, _ tags.Set) bool {
+func (s *Service) Instances(ctx context.Context, account string) ([]*records.Instance, error) {
+	var all []*records.Instance
+	err := s.Each(ctx, account, "", func(i *records.Instance, _ tags.Set) bool {
 		all = append(all, i)
 		return true
 	})
@@ -107,10 +94,10 @@ func (s *Service) Instances(ctx context.Context, account string) ([]*Instance, e
 }
 
 // Instance returns one instance of an account.
-func (s *Service) Instance(ctx context.Context, account, id string) (*Instance, error) {
-	var i *Instance
-	err := s.view(ctx, func(v kv.View) (err error) {
-		i, _, err = getInstance(v, account, id)
+func (s *Service) Instance(ctx context.Context, account, id string) (*records.Instance, error) {
+	var i *records.Instance
+	err := s.store.View(ctx, func(v kv.View) (err error) {
+		i, _, err = records.GetInstance(v, account, id)
 		return err
 	})
 	if errors.Is(err, kv.ErrNotFound) {
@@ -136,7 +123,7 @@ func (s *Service) ConsoleOutput(ctx context.Context, account, id string) (Consol
 	if err != nil {
 		return Console{}, err
 	}
-	none := Console{Time: Time(i.Changed)}
+	none := Console{Time: records.Time(i.Changed)}
 	if s.cfg.Console == nil {
 		return none, nil
 	}
@@ -156,25 +143,25 @@ func (s *Service) Screenshot(ctx context.Context, account, id string, wake bool)
 	if err != nil {
 		return nil, err
 	}
-	if i.State != Running {
-		return nil, errs.New(errs.Conflict, IncorrectState, "The instance '%s' is not in the 'running' state.", id).On(id)
+	if i.State != records.Running {
+		return nil, errs.New(errs.Conflict, records.IncorrectState, "The instance '%s' is not in the 'running' state.", id).On(id)
 	}
 	picture, err := s.cfg.Screenshot(ctx, i.Host, id, wake)
 	switch {
 	case err != nil:
-		return nil, &errs.E{Kind: errs.Unavailable, Reason: Unavailable, Msg: "The display cannot be read from the host of the instance.", Err: err}
+		return nil, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: "The display cannot be read from the host of the instance.", Err: err}
 	case len(picture) == 0:
-		return nil, unsupported("The instance '%s' has no display.", id)
+		return nil, records.Unsupportedf("The instance '%s' has no display.", id)
 	}
 	return picture, nil
 }
 
 // Quotas returns the quotas, which are the same for every account.
-func (s *Service) Quotas() Quotas { return s.cfg.Quotas }
+func (s *Service) Quotas() records.Quotas { return s.store.Quotas() }
 
 // Tags returns the tags that an account has given a resource.
 func (s *Service) Tags(ctx context.Context, account, id string) (set tags.Set, err error) {
-	err = s.view(ctx, func(v kv.View) (err error) {
+	err = s.store.View(ctx, func(v kv.View) (err error) {
 		set, err = tags.Of(v, account, id)
 		return err
 	})
@@ -186,30 +173,30 @@ func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, 
 	kind, _ := ids.KindOf(id)
 	switch kind {
 	case ids.Instance:
-		row = instanceRow(account, id)
-		_, _, err = getInstance(v, account, id)
+		row = records.InstanceRow(account, id)
+		_, _, err = records.GetInstance(v, account, id)
 	case ids.Image:
-		var img *Image
-		row = imageRow(id)
-		if img, _, err = getImage(v, id); err == nil && !img.visibleTo(account) {
+		var img *records.Image
+		row = records.ImageRow(id)
+		if img, _, err = records.GetImage(v, id); err == nil && !img.VisibleTo(account) {
 			err = kv.ErrNotFound
 		}
 	case ids.Volume:
-		row = volumeRow(account, id)
-		_, _, err = findVolume(v, account, id)
+		row = records.VolumeRow(account, id)
+		_, _, err = records.FindVolume(v, account, id)
 	case ids.Snapshot:
-		var p *Snapshot
-		if p, _, err = findSnapshot(v, account, id); err == nil {
-			row = p.row()
+		var p *records.Snapshot
+		if p, _, err = records.FindSnapshot(v, account, id); err == nil {
+			row = p.Row()
 		}
 	case ids.PlacementGroup:
-		row = groupRow(account, id)
+		row = records.GroupRow(account, id)
 		_, err = v.Get(row)
 	case ids.ExportImageTask:
-		row = exportRow(account, id)
+		row = records.ExportRow(account, id)
 		_, err = v.Get(row)
 	case ids.ImportImageTask, ids.ImportSnapshotTask:
-		row = importRow(account, id)
+		row = records.ImportRow(account, id)
 		_, err = v.Get(row)
 	default:
 		return nil, false, nil
@@ -223,9 +210,9 @@ func (s *Service) TagRow(v kv.View, account, id string) (row []byte, mine bool, 
 // Count returns the number of instances in each state, over all accounts, for metrics.
 func (s *Service) Count(ctx context.Context) (map[string]int, error) {
 	n := map[string]int{}
-	err := s.view(ctx, func(v kv.View) error {
+	err := s.store.View(ctx, func(v kv.View) error {
 		clear(n)
-		return scan(v, rowInstance, func(_ []byte, i *Instance) error {
+		return records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
 			n[i.State.String()]++
 			return nil
 		})

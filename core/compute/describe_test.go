@@ -3,16 +3,17 @@ package compute_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
 // Listings go through the account's instances in the order of their ids, from wherever they are told to, with tags, and never
 // show what was before a change.
-func TestEach(t *testing.T) {
-	c := open(t, 1000, 1<<20, compute.DefaultQuotas())
+func TestEachListsInstancesInOrder(t *testing.T) {
+	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx, account := t.Context(), c.who.AccountID
 	in := c.input(12, 12)
 	in.InstanceTags = tags.Set{{Key: "role", Value: "web"}}
@@ -23,7 +24,7 @@ func TestEach(t *testing.T) {
 		t.Fatal(err)
 	}
 	list := func(after string, most int) (ids []string, tagged int) {
-		err := c.Each(ctx, account, after, func(i *compute.Instance, s tags.Set) bool {
+		err := c.Each(ctx, account, after, func(i *records.Instance, s tags.Set) bool {
 			if i.Account != account {
 				t.Errorf("%s is of %s", i.ID, i.Account)
 			}
@@ -53,9 +54,9 @@ func TestEach(t *testing.T) {
 		t.Fatal(err)
 	}
 	var some []string
-	err := c.EachOf(ctx, account, []string{all[3], "i-00000000000000000", all[1]}, func(i *compute.Instance, _ tags.Set) bool {
+	err := c.EachOf(ctx, account, []string{all[3], "i-00000000000000000", all[1]}, func(i *records.Instance, _ tags.Set) bool {
 		some = append(some, i.ID)
-		if gone := i.State != compute.Pending; gone != (i.ID == all[3]) {
+		if gone := i.State != records.Pending; gone != (i.ID == all[3]) {
 			t.Errorf("%s is %v", i.ID, i.State)
 		}
 		return true
@@ -63,7 +64,7 @@ func TestEach(t *testing.T) {
 	if err != nil || !slices.Equal(some, []string{all[3], all[1]}) {
 		t.Errorf("%v: %v", some, err)
 	}
-	if err := c.Each(ctx, "000000000000", "", func(i *compute.Instance, _ tags.Set) bool {
+	if err := c.Each(ctx, "000000000000", "", func(i *records.Instance, _ tags.Set) bool {
 		t.Errorf("a stranger sees %s", i.ID)
 		return true
 	}); err != nil {
@@ -72,42 +73,40 @@ func TestEach(t *testing.T) {
 }
 
 // Of instances that are forgotten nothing stays in memory.
-func TestForgotten(t *testing.T) {
-	c := open(t, 1000, 1<<20, compute.DefaultQuotas())
-	ctx, account := t.Context(), c.who.AccountID
-	if _, err := c.Run(ctx, c.who, c.input(20, 20)); err != nil {
-		t.Fatal(err)
-	}
-	all, err := c.Instances(ctx, account)
-	if err != nil || len(all) != 20 || c.Known() != 20 {
-		t.Fatalf("%d instances, %d known: %v", len(all), c.Known(), err)
-	}
-	for _, i := range all[:15] {
-		if _, err := c.Terminate(ctx, account, []string{i.ID}); err != nil {
+func TestForgottenInstancesLeaveTheCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := open(t, 1000, 1<<20, records.DefaultQuotas())
+		ctx, account := t.Context(), c.who.AccountID
+		if _, err := c.Run(ctx, c.who, c.input(20, 20)); err != nil {
 			t.Fatal(err)
 		}
-		if err := c.Report(ctx, account, i.ID, compute.Observation{Seen: compute.SeenGone}); err != nil {
-			t.Fatal(err)
+		all, err := c.Instances(ctx, account)
+		if err != nil || len(all) != 20 || c.services.Records.CachedInstances() != 20 {
+			t.Fatalf("%d instances, %d known: %v", len(all), c.services.Records.CachedInstances(), err)
 		}
-	}
-	if err := c.Reap(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if all, err = c.Instances(ctx, account); err != nil || len(all) != 20 {
-		t.Fatalf("%d instances are visible, want all for an hour: %v", len(all), err)
-	}
-	c.SetVisible(-time.Hour)
-	if err := c.Reap(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if all, err = c.Instances(ctx, account); err != nil || len(all) != 5 || c.Known() != 5 {
-		t.Errorf("%d instances are left, %d known: %v", len(all), c.Known(), err)
-	}
+		for _, i := range all[:15] {
+			if _, err := c.Terminate(ctx, account, []string{i.ID}); err != nil {
+				t.Fatal(err)
+			}
+			if err := c.services.Hosting.Report(ctx, account, i.ID, records.Observation{Kind: records.ObservedGone}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(59 * time.Minute)
+		if all, err = c.Instances(ctx, account); err != nil || len(all) != 20 {
+			t.Fatalf("%d instances are visible, want all for an hour: %v", len(all), err)
+		}
+		time.Sleep(3 * time.Minute) // the controller runs every minute
+		synctest.Wait()
+		if all, err = c.Instances(ctx, account); err != nil || len(all) != 5 || c.services.Records.CachedInstances() != 5 {
+			t.Errorf("%d instances are left, %d known: %v", len(all), c.services.Records.CachedInstances(), err)
+		}
+	})
 }
 
 // What a listing of 2,000 instances costs, and a page of 100 in their middle.
 func BenchmarkEach(b *testing.B) {
-	c := open(b, 10_000, 10<<20, compute.DefaultQuotas())
+	c := open(b, 10_000, 10<<20, records.DefaultQuotas())
 	for range 100 {
 		if _, err := c.Run(b.Context(), c.who, c.input(20, 20)); err != nil {
 			b.Fatal(err)
@@ -124,7 +123,7 @@ func BenchmarkEach(b *testing.B) {
 				if from == "" {
 					left = 2000
 				}
-				err := c.Each(b.Context(), c.who.AccountID, from, func(*compute.Instance, tags.Set) bool { left--; return left > 0 })
+				err := c.Each(b.Context(), c.who.AccountID, from, func(*records.Instance, tags.Set) bool { left--; return left > 0 })
 				if err != nil {
 					b.Fatal(err)
 				}

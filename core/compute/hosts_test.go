@@ -6,9 +6,10 @@ import (
 	"net/netip"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/network"
 )
@@ -22,10 +23,10 @@ func noError(t testing.TB, err error) {
 
 // openHosts returns a cloud with three hosts, each with room for some instances.
 func openHosts(t testing.TB, places int64) *cloud {
-	c := open(t, 0, 0, compute.DefaultQuotas())
+	c := open(t, 0, 0, records.DefaultQuotas())
 	for n := range 3 {
-		_, err := c.SetHost(t.Context(), compute.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
-			Hypervisor: "test", State: compute.HostUp, VCPUs: 2 * places, MemoryMiB: 1 << 20})
+		_, err := c.services.Hosting.SetHost(t.Context(), records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
+			Hypervisor: "test", State: records.HostUp, VCPUs: 2 * places, MemoryMiB: 1 << 20})
 		noError(t, err)
 	}
 	return c
@@ -33,12 +34,12 @@ func openHosts(t testing.TB, places int64) *cloud {
 
 func TestPlacementGroupsUnderRaces(t *testing.T) {
 	for _, want := range []struct {
-		group            compute.PlacementGroup
+		group            records.PlacementGroup
 		instances, hosts int
 	}{
-		{compute.PlacementGroup{Name: "g", Strategy: "spread"}, 3, 3},
-		{compute.PlacementGroup{Name: "g", Strategy: "cluster"}, 12, 1},
-		{compute.PlacementGroup{Name: "g", Strategy: "partition", Partitions: 2}, 12, 2},
+		{records.PlacementGroup{Name: "g", Strategy: "spread"}, 3, 3},
+		{records.PlacementGroup{Name: "g", Strategy: "cluster"}, 12, 1},
+		{records.PlacementGroup{Name: "g", Strategy: "partition", Partitions: 2}, 12, 2},
 	} {
 		c := openHosts(t, 20)
 		_, err := c.CreatePlacementGroup(t.Context(), c.who.AccountID, want.group, nil)
@@ -48,7 +49,7 @@ func TestPlacementGroupsUnderRaces(t *testing.T) {
 			work.Go(func() {
 				in := c.input(1, 2)
 				in.Placement.Name = "g"
-				if _, err := c.Run(t.Context(), c.who, in); err != nil && errs.ReasonOf(err) != compute.NoCapacity {
+				if _, err := c.Run(t.Context(), c.who, in); err != nil && errs.ReasonOf(err) != records.NoCapacity {
 					t.Error(err)
 				}
 			})
@@ -70,52 +71,53 @@ func TestPlacementGroupsUnderRaces(t *testing.T) {
 }
 
 // A lease does not end early, and a host is up again only by what it has read with a lease.
-func TestLease(t *testing.T) {
-	t.Parallel()
-	c, ctx := openHosts(t, 1), t.Context()
-	get := func() *compute.HostUse {
-		h, err := c.Host(ctx, host)
-		noError(t, err)
-		return h
-	}
-	before, began := get(), time.Now()
-	noError(t, c.RenewLease(ctx, host, 7*time.Second, true))
-	noError(t, c.RenewLease(ctx, host, time.Millisecond, false)) // a restart with another setting
-	for ; !get().Expired; time.Sleep(50 * time.Millisecond) {
-		if time.Since(began) > 2*time.Minute {
-			t.Fatal("the lease does not end")
+func TestHostLeaseDoesNotEndEarly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, ctx := openHosts(t, 1), t.Context()
+		get := func() *records.HostUsage {
+			h, err := c.services.Hosting.Host(ctx, host)
+			noError(t, err)
+			return h
 		}
-	}
-	if time.Since(began) < 7*time.Second {
-		t.Errorf("the lease ended after %v", time.Since(began))
-	}
-	expired := get()
-	noError(t, c.RenewLease(ctx, host, time.Hour, true))
-	_, err := c.SetHost(ctx, before.Host)
-	noError(t, err)
-	noError(t, c.SetHostState(ctx, before, ""))
-	noError(t, c.SetHostState(ctx, expired, ""))
-	if h := get(); h.State != compute.HostLost {
-		t.Fatalf("%+v", h)
-	}
-	if noError(t, c.SetHostState(ctx, get(), "")); get().State != compute.HostUp {
-		t.Fatalf("%+v", get())
-	}
+		before, began := get(), time.Now()
+		noError(t, c.services.Hosting.RenewLease(ctx, host, 7*time.Second, true))
+		noError(t, c.services.Hosting.RenewLease(ctx, host, time.Millisecond, false)) // a restart with another setting
+		for ; !get().Expired; time.Sleep(50 * time.Millisecond) {
+			if time.Since(began) > 2*time.Minute {
+				t.Fatal("the lease does not end")
+			}
+		}
+		if time.Since(began) < 7*time.Second {
+			t.Errorf("the lease ended after %v", time.Since(began))
+		}
+		expired := get()
+		noError(t, c.services.Hosting.RenewLease(ctx, host, time.Hour, true))
+		_, err := c.services.Hosting.SetHost(ctx, before.Host)
+		noError(t, err)
+		noError(t, c.services.Hosting.SetHostState(ctx, before, ""))
+		noError(t, c.services.Hosting.SetHostState(ctx, expired, ""))
+		if h := get(); h.State != records.HostLost {
+			t.Fatalf("%+v", h)
+		}
+		if noError(t, c.services.Hosting.SetHostState(ctx, get(), "")); get().State != records.HostUp {
+			t.Fatalf("%+v", get())
+		}
+	})
 }
 
 // Whatever owners, operators and late hosts do in whatever order, all room is given back in the end.
-func TestMovesKeepTheBooks(t *testing.T) {
+func TestMovesReleaseAllCapacity(t *testing.T) {
 	t.Parallel()
 	c, ctx, random := openHosts(t, 3), t.Context(), rand.New(rand.NewPCG(1, 1))
 	account := c.who.AccountID
-	_, err := c.CreatePlacementGroup(ctx, account, compute.PlacementGroup{Name: "g", Strategy: "cluster"}, nil)
+	_, err := c.CreatePlacementGroup(ctx, account, records.PlacementGroup{Name: "g", Strategy: "cluster"}, nil)
 	noError(t, err)
 	in := c.input(6, 6)
 	in.Placement.Name = "g"
 	res, err := c.Run(ctx, c.who, in)
 	noError(t, err)
-	report := func(i *compute.Instance, seen compute.Observed) error {
-		return c.Report(ctx, account, i.ID, compute.Observation{Seen: seen, Boot: i.Boot, Host: i.Host})
+	report := func(i *records.Instance, seen records.ObservationKind) error {
+		return c.services.Hosting.Report(ctx, account, i.ID, records.Observation{Kind: seen, Boot: i.Boot, Host: i.Host})
 	}
 	moves := 0
 	for range 2000 {
@@ -132,33 +134,33 @@ func TestMovesKeepTheBooks(t *testing.T) {
 		case 1:
 			_, err = c.Start(ctx, account, []string{i.ID})
 		case 2:
-			err = report(i, compute.SeenRunning)
+			err = report(i, records.ObservedRunning)
 		case 3:
-			err = report(i, compute.SeenStopped)
+			err = report(i, records.ObservedStopped)
 		case 4:
-			c.copyRoot(t, i)
-			err = c.FinishMove(ctx, i)
+			c.mirrorRoot(t, i)
+			err = c.services.Hosting.FinishMove(ctx, i)
 		case 5:
-			err = c.FailMove(ctx, i, "no")
+			err = c.services.Hosting.FailMove(ctx, i, "no")
 		case 6:
-			noError(t, c.DrainHost(ctx, h, true))
-			err = c.DrainOnce(ctx, h)
+			noError(t, c.services.Hosting.DrainHost(ctx, h, true))
+			_, err = c.services.Hosting.ReconcileHost(ctx, h)
 		default:
-			err = c.CordonHost(ctx, h, false)
+			err = c.services.Hosting.CordonHost(ctx, h, false)
 		}
-		if r := errs.ReasonOf(err); r != compute.NoCapacity && r != compute.IncorrectState {
+		if r := errs.ReasonOf(err); r != records.NoCapacity && r != records.IncorrectState {
 			noError(t, err)
 		}
 	}
 	for _, i := range res.Instances {
 		_, err := c.Terminate(ctx, account, []string{i.ID})
 		noError(t, err)
-		noError(t, c.Report(ctx, account, i.ID, compute.Observation{Seen: compute.SeenGone}))
+		noError(t, c.services.Hosting.Report(ctx, account, i.ID, records.Observation{Kind: records.ObservedGone}))
 	}
-	hosts, err := c.Hosts(ctx)
+	hosts, err := c.services.Hosting.Hosts(ctx)
 	noError(t, err)
 	for _, h := range hosts {
-		if bound, err := c.Bound(ctx, h.ID); err != nil || len(bound) > 0 || h.UsedVCPUs != 0 || h.UsedMiB != 0 {
+		if bound, err := c.services.Hosting.InstancesOn(ctx, h.ID); err != nil || len(bound) > 0 || h.UsedVCPUs != 0 || h.UsedMiB != 0 {
 			t.Errorf("%+v has %d instances: %v", h, len(bound), err)
 		}
 	}
@@ -175,10 +177,10 @@ func BenchmarkSchedule(b *testing.B) {
 		b.Run(fmt.Sprint("hosts=", hosts), func(b *testing.B) {
 			for range b.N {
 				b.StopTimer()
-				c := open(b, 0, 0, compute.DefaultQuotas())
+				c := open(b, 0, 0, records.DefaultQuotas())
 				for n := range hosts {
-					_, err := c.SetHost(b.Context(), compute.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"},
-						Architecture: "x86_64", State: compute.HostUp, VCPUs: 1 << 20, MemoryMiB: 1 << 30})
+					_, err := c.services.Hosting.SetHost(b.Context(), records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"},
+						Architecture: "x86_64", State: records.HostUp, VCPUs: 1 << 20, MemoryMiB: 1 << 30})
 					noError(b, err)
 				}
 				in := c.input(20, 20)

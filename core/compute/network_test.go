@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
@@ -64,7 +64,7 @@ func (c *cloud) behind(t *testing.T, changes ...func() error) {
 
 // The network in memory follows the store. Whoever sees the state of an instance must see the addresses of that state.
 func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
-	c := open(t, 2, 1<<20, compute.DefaultQuotas())
+	c := open(t, 2, 1<<20, records.DefaultQuotas())
 	ctx, account := context.WithoutCancel(t.Context()), c.who.AccountID
 	res, err := c.Run(ctx, c.who, c.input(1, 1))
 	if err != nil {
@@ -72,7 +72,7 @@ func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
 	}
 	id := res.Instances[0].ID
 	public := func() bool { return c.nets.InterfacesOf(id)[0].Addresses[0].Public.IsValid() }
-	if err := c.Report(ctx, account, id, compute.Observation{Seen: compute.SeenRunning, Boot: 1}); err != nil {
+	if err := c.services.Hosting.Report(ctx, account, id, records.Observation{Kind: records.ObservedRunning, Boot: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if !public() {
@@ -82,27 +82,27 @@ func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.behind(t, func() error {
-		return c.Report(ctx, account, id, compute.Observation{Seen: compute.SeenStopped, Boot: 1})
+		return c.services.Hosting.Report(ctx, account, id, records.Observation{Kind: records.ObservedStopped, Boot: 1})
 	})
-	var state compute.State
-	err = c.EachOf(ctx, account, []string{id}, func(i *compute.Instance, _ tags.Set) bool {
+	var state records.State
+	err = c.EachOf(ctx, account, []string{id}, func(i *records.Instance, _ tags.Set) bool {
 		state = i.State
 		return true
 	})
-	if err != nil || state != compute.Stopped || public() {
+	if err != nil || state != records.Stopped || public() {
 		t.Errorf("the instance is %v, has a public address: %t, error: %v", state, public(), err)
 	}
 }
 
 // An instance may end before the network in memory knows its interface. The interface must end with it.
 func TestInterfaceEndsWithItsInstance(t *testing.T) {
-	c := open(t, 2, 1<<20, compute.DefaultQuotas())
+	c := open(t, 2, 1<<20, records.DefaultQuotas())
 	ctx, account := context.WithoutCancel(t.Context()), c.who.AccountID
 	if err := c.nets.Ensure(ctx, account); err != nil {
 		t.Fatal(err)
 	}
 	id := func() string {
-		all, err := c.Bound(ctx, host)
+		all, err := c.services.Hosting.InstancesOn(ctx, host)
 		if err != nil || len(all) != 1 {
 			t.Errorf("%d instances: %v", len(all), err)
 			return ""
@@ -116,7 +116,7 @@ func TestInterfaceEndsWithItsInstance(t *testing.T) {
 		_, err := c.Terminate(ctx, account, []string{id()})
 		return err
 	})
-	if err := c.Report(ctx, account, id(), compute.Observation{Seen: compute.SeenGone}); err != nil {
+	if err := c.services.Hosting.Report(ctx, account, id(), records.Observation{Kind: records.ObservedGone}); err != nil {
 		t.Fatal(err)
 	}
 	if left := c.nets.Interfaces(account); len(left) != 0 {

@@ -3,6 +3,7 @@ package compute
 import (
 	"context"
 
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -10,9 +11,9 @@ import (
 
 // SetProfile replaces the instance profile of an instance, if association is the id of its present one. An empty association
 // means that it must have none, and a nil profile removes it. SetProfile returns the instance before and after.
-func (s *Service) SetProfile(ctx context.Context, account, id, association string, p *Profile) (before, after *Instance, err error) {
-	err = s.transact(ctx, "compute.SetProfile", func(v kv.View, b *kv.Batch) error {
-		found, err := findAll(v, account, []string{id})
+func (s *Service) SetProfile(ctx context.Context, account, id, association string, p *records.Profile) (before, after *records.Instance, err error) {
+	err = s.store.Update(ctx, "compute.SetProfile", func(v kv.View, b *kv.Batch) error {
+		found, err := records.FindInstances(v, account, []string{id})
 		if err != nil {
 			return err
 		}
@@ -22,31 +23,15 @@ func (s *Service) SetProfile(ctx context.Context, account, id, association strin
 			return ids.NotFound(ids.IAMProfileAssociation, association)
 		case association == "" && have != nil:
 			return errs.New(errs.Conflict, "IncorrectState", "There is an existing association for instance %s", id)
-		case p != nil && before.State != Running && before.State != Stopped:
-			return errs.New(errs.Conflict, IncorrectState, "The instance '%s' is not in the 'running' or 'stopped' states.", id)
+		case p != nil && before.State != records.Running && before.State != records.Stopped:
+			return errs.New(errs.Conflict, records.IncorrectState, "The instance '%s' is not in the 'running' or 'stopped' states.", id)
 		}
-		after.Profile = p.associate()
-		c := s.begin(v, b, account)
-		if err := c.put(before, found[0].rev, after); err != nil {
+		after.Profile = p.Associate()
+		tx := s.store.Begin(v, b, account)
+		if err := tx.PutInstance(before, found[0].Revision, after); err != nil {
 			return err
 		}
-		return c.finish()
+		return tx.Finish()
 	})
 	return before, after, err
-}
-
-// associate returns the profile with a new association, or nil for nil.
-func (p *Profile) associate() *Profile {
-	if p == nil {
-		return nil
-	}
-	return &Profile{ARN: p.ARN, ID: p.ID, Association: ids.New(ids.IAMProfileAssociation)}
-}
-
-// ActiveProfile returns the instance profile, or nil if there is none or the instance is terminated.
-func (i *Instance) ActiveProfile() *Profile {
-	if i.State == Terminated {
-		return nil
-	}
-	return i.Profile
 }

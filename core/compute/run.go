@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/compute/placement"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/idempotency"
@@ -26,13 +28,13 @@ type RunInput struct {
 	Type             string // empty means DefaultType
 	Min, Max         int
 	Key              string
-	Profile          *Profile // the caller has checked that its role may be passed
+	Profile          *records.Profile // the caller has checked that its role may be passed
 	Zone             string
-	Placement        Placement          // the group by its id or its name
+	Placement        records.Placement  // the group by its id or its name
 	Interfaces       []InterfaceRequest // at least one; the first is the primary interface
 	UserData         []byte
 	Disks            []DiskRequest
-	Metadata         MetadataOptions // empty fields mean defaults
+	Metadata         records.MetadataOptions // empty fields mean defaults
 	ShutdownBehavior string
 	NoTerminate      bool
 	NoStop           bool
@@ -68,25 +70,25 @@ type InterfaceRequest struct {
 type Reservation struct {
 	ID        string
 	Account   string
-	Instances []*Instance
+	Instances []*records.Instance
 }
 
 // Run makes instances. One commit writes all of them, with their interfaces, addresses, tags and the capacity of their
 // hosts. It makes as many as there is capacity for, up to in.Max, and fails if that is less than in.Min. A repeated call
 // with the same client token returns the instances of the first call.
 func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Reservation, error) {
-	if err := s.checkHypervisor(); err != nil {
+	if err := s.store.CheckHypervisor(); err != nil {
 		return nil, err
 	}
 	account := who.AccountID
-	if err := s.cfg.Network.Ensure(ctx, account); err != nil {
+	if err := s.store.Network().Ensure(ctx, account); err != nil {
 		return nil, err
 	}
 	if err := in.check(); err != nil {
 		return nil, err
 	}
 	var res *Reservation
-	err := s.transact(ctx, "compute.Run", func(v kv.View, b *kv.Batch) error {
+	err := s.store.Update(ctx, "compute.Run", func(v kv.View, b *kv.Batch) error {
 		made, seen, err := in.Token.Lookup(v)
 		if err != nil {
 			return err
@@ -106,23 +108,23 @@ func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Re
 
 // reservation reads the instances that an earlier call made; made holds the reservation's id, then those of the instances.
 // Like EC2, it refuses the token if all of them are terminated.
-func reservation(r reader, account string, made []string) (*Reservation, error) {
+func reservation(r records.Reader, account string, made []string) (*Reservation, error) {
 	if len(made) == 0 {
 		return nil, errors.New("compute: a token of no instances")
 	}
 	res := &Reservation{ID: made[0], Account: account}
 	ended := true
 	for _, id := range made[1:] {
-		i, _, err := getInstance(r, account, id)
+		i, _, err := records.GetInstance(r, account, id)
 		if err == nil {
 			res.Instances = append(res.Instances, i)
-			ended = ended && i.State == Terminated
-		} else if err := ignoreAbsent(err); err != nil { // removed since
+			ended = ended && i.State == records.Terminated
+		} else if err := records.IgnoreNotFound(err); err != nil { // removed since
 			return nil, err
 		}
 	}
 	if ended {
-		return nil, errs.New(errs.Conflict, TokenOfTerminated, "The client token is that of a request whose instances have been terminated.").On(res.ID)
+		return nil, errs.New(errs.Conflict, records.TokenOfTerminated, "The client token is that of a request whose instances have been terminated.").On(res.ID)
 	}
 	return res, nil
 }
@@ -130,46 +132,46 @@ func reservation(r reader, account string, made []string) (*Reservation, error) 
 // run checks the request against a view and fills the batch.
 func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Principal, in *RunInput) (*Reservation, error) {
 	account := who.AccountID
-	model, img, err := s.model(v, account, in)
+	model, img, err := s.Prototype(v, account, in)
 	if err != nil {
 		return nil, err
 	}
-	b.IfExists(imageRow(img.ID))
-	c := s.begin(v, b, account)
-	disks, err := c.launchDisks(img, in.Disks)
+	b.IfExists(records.ImageRow(img.ID))
+	tx := s.store.Begin(v, b, account)
+	disks, err := launchDisks(tx, img, in.Disks)
 	if err != nil {
 		return nil, err
 	}
 	res := &Reservation{ID: ids.New(ids.Reservation), Account: account}
 	made := []string{res.ID}
-	model.Reservation, model.Created, model.Launched = res.ID, millis(c.now), millis(c.now)
+	model.Reservation, model.Created, model.Launched = res.ID, records.Millis(tx.Now), records.Millis(tx.Now)
 	model.Changed = model.Created
 	b.Grow(8*in.Max + 16) // an instance has six rows, and its host two counters; account and network have some too
 	for n := range in.Max {
 		i := *model
-		i.Profile = in.Profile.associate()
+		i.Profile = in.Profile.Associate()
 		i.ID, i.LaunchIndex = ids.New(ids.Instance), n
 		// The host is chosen before anything else is reserved, so that instances for which there is no capacity can be
 		// left out. The subnet determines the availability zone.
 		if i.Zone, err = s.zoneOf(account, in); err != nil {
 			return nil, err
 		}
-		if err := c.joinGroup(&i, in.Placement); err != nil {
+		if err := placement.JoinGroup(tx, &i, in.Placement); err != nil {
 			return nil, err
 		}
-		if err := c.pickHost(&i); err != nil {
+		if err := placement.PickHost(tx, &i); err != nil {
 			if n >= in.Min {
 				break
 			}
 			return nil, err
 		}
-		if err := c.attach(&i, in); err != nil {
+		if err := attachInterfaces(tx, &i, in); err != nil {
 			return nil, err
 		}
-		if err := c.addDisks(ctx, who, &i, img, disks, in.VolumeTags); err != nil {
+		if err := s.addDisks(ctx, tx, who, &i, img, disks, in.VolumeTags); err != nil {
 			return nil, err
 		}
-		if err := c.put(nil, 0, &i); err != nil {
+		if err := tx.PutInstance(nil, 0, &i); err != nil {
 			return nil, err
 		}
 		tags.Put(b, account, i.ID, in.InstanceTags)
@@ -180,10 +182,10 @@ func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Princ
 		return nil, err
 	}
 	in.Token.Record(b, made...)
-	return res, c.finish()
+	return res, tx.Finish()
 }
 
-func (in *RunInput) allowZones(made []*Instance) error {
+func (in *RunInput) allowZones(made []*records.Instance) error {
 	if in.AllowZone == nil || !slices.ContainsFunc(in.Interfaces, func(r InterfaceRequest) bool { return r.Existing == "" && r.Subnet == "" }) {
 		return nil
 	}
@@ -203,11 +205,11 @@ func (in *RunInput) allowZones(made []*Instance) error {
 // zoneOf returns the availability zone that the instances must be in; empty means any.
 func (s *Service) zoneOf(account string, in *RunInput) (string, error) {
 	first := &in.Interfaces[0]
-	if in.Zone != "" && s.cfg.Network.ZoneID(in.Zone) == "" {
-		return "", invalidValue("Invalid availability zone: [%s]", in.Zone)
+	if in.Zone != "" && s.store.Network().ZoneID(in.Zone) == "" {
+		return "", records.InvalidValuef("Invalid availability zone: [%s]", in.Zone)
 	}
 	if first.Existing != "" {
-		if e := s.cfg.Network.Interface(first.Existing); e != nil && e.Account == account {
+		if e := s.store.Network().Interface(first.Existing); e != nil && e.Account == account {
 			return e.Zone, nil
 		}
 		return "", nil // the network reports the error later
@@ -215,18 +217,18 @@ func (s *Service) zoneOf(account string, in *RunInput) (string, error) {
 	if first.Subnet == "" {
 		return in.Zone, nil
 	}
-	sub := s.cfg.Network.Subnet(first.Subnet)
+	sub := s.store.Network().Subnet(first.Subnet)
 	if sub == nil || sub.Account != account {
 		return "", nil
 	}
 	if in.Zone != "" && in.Zone != sub.Zone {
-		return "", invalidValue("Subnet '%s' is in the availability zone %s, which is not the requested one, %s.", sub.ID, sub.Zone, in.Zone)
+		return "", records.InvalidValuef("Subnet '%s' is in the availability zone %s, which is not the requested one, %s.", sub.ID, sub.Zone, in.Zone)
 	}
 	return sub.Zone, nil
 }
 
-// attach makes or attaches the interfaces of a new instance.
-func (c *change) attach(i *Instance, in *RunInput) error {
+// attachInterfaces makes or attaches the interfaces of a new instance.
+func attachInterfaces(tx *records.Tx, i *records.Instance, in *RunInput) error {
 	for n := range in.Interfaces {
 		r := &in.Interfaces[n]
 		at := network.Attach{Instance: i.ID, DeviceIndex: r.DeviceIndex, NetworkCard: r.NetworkCard, DeleteOnTermination: !r.Keep && r.Existing == "",
@@ -234,11 +236,11 @@ func (c *change) attach(i *Instance, in *RunInput) error {
 		var eni *network.Interface
 		var err error
 		if r.Existing != "" {
-			eni, err = c.network().Attach(r.Existing, at)
+			eni, err = tx.Network().Attach(r.Existing, at)
 		} else {
 			spec := r.InterfaceSpec
 			spec.Zone, spec.Attach, spec.Tags = i.Zone, &at, in.InterfaceTags
-			eni, err = c.network().CreateInterface(spec)
+			eni, err = tx.Network().CreateInterface(spec)
 		}
 		if err != nil {
 			return err
@@ -251,31 +253,31 @@ func (c *change) attach(i *Instance, in *RunInput) error {
 	return nil
 }
 
-// model returns an instance with the fields that all instances of the call share, and its image.
-func (s *Service) model(v kv.View, account string, in *RunInput) (*Instance, *Image, error) {
-	img, err := launchable(v, account, in.Image)
+// Prototype returns an instance with the fields that all instances of the call share, and its image.
+func (s *Service) Prototype(v kv.View, account string, in *RunInput) (*records.Instance, *records.Image, error) {
+	img, err := records.LaunchableImage(v, account, in.Image)
 	if err != nil {
 		return nil, nil, err
 	}
 	name := cmp.Or(in.Type, DefaultType)
 	t, ok := s.cfg.Types(name)
 	if !ok {
-		return nil, nil, invalidValue("Invalid value '%s' for InstanceType.", name)
+		return nil, nil, records.InvalidValuef("Invalid value '%s' for InstanceType.", name)
 	}
 	if !t.supports(img.Architecture) {
-		return nil, nil, invalidValue("The architecture '%s' of the specified instance type does not match the architecture '%s' of the specified AMI. "+
+		return nil, nil, records.InvalidValuef("The architecture '%s' of the specified instance type does not match the architecture '%s' of the specified AMI. "+
 			"Specify an instance type and an AMI that have matching architectures, and try again.", strings.Join(t.Architectures, ", "), img.Architecture)
 	}
-	i := &Instance{
+	i := &records.Instance{
 		Account: account, ClientToken: in.Token.Token, Image: img.ID, Type: t.Name, VCPUs: t.VCPUs, MemoryMiB: t.MemoryMiB,
 		Architecture: img.Architecture, RootName: img.RootName, Source: img.Source, UserData: in.UserData, Metadata: in.Metadata.OrDefault(img),
 		ShutdownBehavior: cmp.Or(in.ShutdownBehavior, "stop"), NoTerminate: in.NoTerminate, NoStop: in.NoStop, NoRecovery: in.NoRecovery, Monitoring: in.Monitoring,
-		EBSOptimized: in.EBSOptimized, CanHibernate: in.CanHibernate, State: Pending, Desired: Running, Boot: 1,
+		EBSOptimized: in.EBSOptimized, CanHibernate: in.CanHibernate, State: records.Pending, Desired: records.Running, Boot: 1,
 	}
 	if t.Credits != "" {
 		i.CPUCredits = cmp.Or(in.CPUCredits, t.Credits)
 	} else if in.CPUCredits != "" {
-		return nil, nil, errs.New(errs.Invalid, InvalidCombination, "The instance type %s does not support CPU credits.", t.Name)
+		return nil, nil, errs.New(errs.Invalid, records.InvalidCombination, "The instance type %s does not support CPU credits.", t.Name)
 	}
 	if in.Key != "" {
 		k, err := s.cfg.Keys(v, account, in.Key)
@@ -285,19 +287,4 @@ func (s *Service) model(v kv.View, account string, in *RunInput) (*Instance, *Im
 		i.KeyName, i.PublicKey = k.Name, k.OpenSSH
 	}
 	return i, img, nil
-}
-
-// launchable reads an image, and fails if the account may not launch it.
-func launchable(r reader, account, id string) (*Image, error) {
-	img, _, err := getImage(r, id)
-	if errors.Is(err, kv.ErrNotFound) || err == nil && !img.visibleTo(account) {
-		return nil, ids.NotFound(ids.Image, id)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if img.State != ImageAvailable {
-		return nil, errs.New(errs.Conflict, ImageUnavailable, "The image ID '%s' is not available: it is %s.", id, img.State).On(id)
-	}
-	return img, nil
 }

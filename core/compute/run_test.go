@@ -11,14 +11,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2/vfs"
+
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
 // objects is a bucket in memory.
@@ -64,25 +71,29 @@ func (o *objects) len() int {
 
 type cloud struct {
 	*compute.Service
-	store   kv.Store
-	nets    *network.Service
-	held    *heldStore // the store of nets
-	objects *objects
-	who     iam.Principal
-	image   string
+	services *controlplane.Services
+	store    kv.Store
+	nets     *network.Service
+	held     *heldStore // the store of nets
+	objects  *objects
+	who      iam.Principal
+	image    string
 }
 
 const host = "host-1"
 
-// open makes instances on a real store, with one host of some size.
-func open(t testing.TB, vcpus, mib int64, q compute.Quotas) *cloud {
+// open opens the services on a real store, with one host of some size. Tests keep the store in memory, so that it also
+// works inside a synctest bubble. Benchmarks keep it on disk.
+func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
 	t.Helper()
 	ctx := t.Context()
-	store, err := local.Open(local.Default(t.TempDir()))
-	if err != nil {
-		t.Fatal(err)
+	var store kv.Store
+	if _, benchmark := t.(*testing.B); benchmark {
+		store = testutil.MustGet(local.Open(local.Default(t.TempDir())))(t)
+		t.Cleanup(func() { store.Close() })
+	} else {
+		store = localtest.Open(t, vfs.NewMem())
 	}
-	t.Cleanup(func() { store.Close() })
 	sealer, err := iam.NewSealer(make([]byte, 32))
 	if err != nil {
 		t.Fatal(err)
@@ -102,7 +113,7 @@ func open(t testing.TB, vcpus, mib int64, q compute.Quotas) *cloud {
 	}
 	t.Cleanup(nets.Close)
 	c := &cloud{store: store, nets: nets, held: held, objects: &objects{all: map[string]string{}}}
-	c.Service, err = compute.Open(ctx, compute.Config{
+	c.services, err = controlplane.Open(ctx, controlplane.Config{
 		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: t.TempDir(), Quotas: q,
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}}, name == "t3.nano"
@@ -114,16 +125,17 @@ func open(t testing.TB, vcpus, mib int64, q compute.Quotas) *cloud {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(c.Close)
+	t.Cleanup(c.services.Close)
+	c.Service = c.services.Instances
 	_, root := people.Root()
 	c.who = root.Principal
-	if _, err := c.SetHost(ctx, compute.Host{ID: host, Zones: []string{"us-east-1a"}, Architecture: "x86_64", State: compute.HostUp, VCPUs: vcpus, MemoryMiB: mib}); err != nil {
+	if _, err := c.services.Hosting.SetHost(ctx, records.Host{ID: host, Zones: []string{"us-east-1a"}, Architecture: "x86_64", State: records.HostUp, VCPUs: vcpus, MemoryMiB: mib}); err != nil {
 		t.Fatal(err)
 	}
-	parts := []compute.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
-	img, err := c.AddImage(ctx, c.who.AccountID, compute.ImageSpec{Name: "image"}, func() (compute.Part, error) {
+	parts := []image.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
+	img, err := c.services.Images.AddImage(ctx, c.who.AccountID, image.ImageSpec{Name: "image"}, func() (image.Part, error) {
 		if len(parts) == 0 {
-			return compute.Part{}, io.EOF
+			return image.Part{}, io.EOF
 		}
 		p := parts[0]
 		parts = parts[1:]
@@ -136,6 +148,13 @@ func open(t testing.TB, vcpus, mib int64, q compute.Quotas) *cloud {
 	return c
 }
 
+// sweep does at once what the controllers that remove things do periodically.
+func (c *cloud) sweep(ctx context.Context) error {
+	s := c.services
+	return errors.Join(s.Instances.ForgetTerminated(ctx), s.RecycleBin.DeleteExpired(ctx, time.Now()),
+		s.Images.DeleteUnused(ctx), s.Snapshots.FreeChunks(ctx))
+}
+
 func (c *cloud) input(least, most int) *compute.RunInput {
 	return &compute.RunInput{Image: c.image, Type: "t3.nano", Min: least, Max: most, Interfaces: []compute.InterfaceRequest{{}}}
 }
@@ -144,9 +163,9 @@ func (c *cloud) input(least, most int) *compute.RunInput {
 // what ends makes room again.
 func TestRacesForTheLastPlace(t *testing.T) {
 	const places = 20
-	c := open(t, 2*places, 1<<20, compute.DefaultQuotas())
+	c := open(t, 2*places, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
-	fill := func() (made []*compute.Instance) {
+	fill := func() (made []*records.Instance) {
 		var mu sync.Mutex
 		var work sync.WaitGroup
 		for range 8 {
@@ -154,7 +173,7 @@ func TestRacesForTheLastPlace(t *testing.T) {
 				for range 5 {
 					res, err := c.Run(ctx, c.who, c.input(1, 2))
 					if err != nil {
-						if errs.ReasonOf(err) != compute.NoCapacity {
+						if errs.ReasonOf(err) != records.NoCapacity {
 							t.Error(err)
 						}
 						continue
@@ -181,14 +200,14 @@ func TestRacesForTheLastPlace(t *testing.T) {
 			if _, err := c.Terminate(ctx, c.who.AccountID, []string{i.ID}); err != nil {
 				t.Fatal(err)
 			}
-			if err := c.Report(ctx, i.Account, i.ID, compute.Observation{Seen: compute.SeenGone}); err != nil {
+			if err := c.services.Hosting.Report(ctx, i.Account, i.ID, records.Observation{Kind: records.ObservedGone}); err != nil {
 				t.Fatal(err)
 			}
 			if len(c.nets.InterfacesOf(i.ID)) != 0 {
 				t.Fatal("a terminated instance has an interface")
 			}
 		}
-		bound, err := c.Bound(ctx, host)
+		bound, err := c.services.Hosting.InstancesOn(ctx, host)
 		if err != nil || len(bound) != 0 {
 			t.Fatalf("%d instances are still bound: %v", len(bound), err)
 		}
@@ -196,48 +215,48 @@ func TestRacesForTheLastPlace(t *testing.T) {
 }
 
 // A stopped instance gives its processors back, and gets them again only if they are free.
-func TestStoppedInstancesMakeRoom(t *testing.T) {
-	c := open(t, 2, 1<<20, compute.DefaultQuotas())
+func TestStoppedInstancesReleaseCapacity(t *testing.T) {
+	c := open(t, 2, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
 	res, err := c.Run(ctx, c.who, c.input(1, 5))
 	if err != nil || len(res.Instances) != 1 {
 		t.Fatalf("%v: %+v", err, res)
 	}
 	first := res.Instances[0]
-	see := func(id string, s compute.Observed) {
+	see := func(id string, s records.ObservationKind) {
 		t.Helper()
-		if err := c.Report(ctx, first.Account, id, compute.Observation{Seen: s, Boot: 1}); err != nil {
+		if err := c.services.Hosting.Report(ctx, first.Account, id, records.Observation{Kind: s, Boot: 1}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	see(first.ID, compute.SeenRunning)
-	if _, err := c.Run(ctx, c.who, c.input(1, 1)); errs.ReasonOf(err) != compute.NoCapacity {
+	see(first.ID, records.ObservedRunning)
+	if _, err := c.Run(ctx, c.who, c.input(1, 1)); errs.ReasonOf(err) != records.NoCapacity {
 		t.Errorf("a full host: %v", err)
 	}
 	if _, err := c.Stop(ctx, first.Account, []string{first.ID}, false); err != nil {
 		t.Fatal(err)
 	}
-	see(first.ID, compute.SeenStopped)
+	see(first.ID, records.ObservedStopped)
 	if res, err = c.Run(ctx, c.who, c.input(1, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.Start(ctx, first.Account, []string{first.ID}); errs.ReasonOf(err) != compute.NoCapacity {
+	if _, err := c.Start(ctx, first.Account, []string{first.ID}); errs.ReasonOf(err) != records.NoCapacity {
 		t.Errorf("start without room: %v", err)
 	}
 	second := res.Instances[0].ID
 	if _, err := c.Terminate(ctx, first.Account, []string{second}); err != nil {
 		t.Fatal(err)
 	}
-	see(second, compute.SeenGone)
+	see(second, records.ObservedGone)
 	moves, err := c.Start(ctx, first.Account, []string{first.ID})
-	if err != nil || moves[0].Previous != compute.Stopped || moves[0].State != compute.Pending {
+	if err != nil || moves[0].Previous != records.Stopped || moves[0].State != records.Pending {
 		t.Errorf("start with room: %v, %v", moves, err)
 	}
 }
 
 // A call that is made again with its token gets what the first one made, however many at once.
-func TestTokensMakeOnce(t *testing.T) {
-	c := open(t, 1000, 1<<20, compute.DefaultQuotas())
+func TestClientTokenLaunchesOnce(t *testing.T) {
+	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	tok := idempotency.Token{Account: c.who.AccountID, Action: "RunInstances", Token: "once", Hash: [32]byte{1}, Time: time.Now()}
 	var mu sync.Mutex
 	seen := map[string]int{}
@@ -264,29 +283,29 @@ func TestTokensMakeOnce(t *testing.T) {
 
 // The bytes of a deregistered image stay as long as an instance may need them.
 func TestDeregisteredImagesServeTheirInstances(t *testing.T) {
-	c := open(t, 1000, 1<<20, compute.DefaultQuotas())
+	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
 	res, err := c.Run(ctx, c.who, c.input(1, 1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Deregister(ctx, c.who.AccountID, c.image); err != nil {
+	if err := c.services.Images.Deregister(ctx, c.who.AccountID, c.image); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Run(ctx, c.who, c.input(1, 1)); errs.ReasonOf(err) != ids.Image.Names().Absent {
 		t.Errorf("launch of a deregistered image: %v", err)
 	}
-	if err := c.Reap(ctx); err != nil || c.objects.len() != 1 {
+	if err := c.sweep(ctx); err != nil || c.objects.len() != 1 {
 		t.Errorf("%d objects while an instance lives: %v", c.objects.len(), err)
 	}
 	i := res.Instances[0]
 	if _, err := c.Terminate(ctx, i.Account, []string{i.ID}); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Report(ctx, i.Account, i.ID, compute.Observation{Seen: compute.SeenGone}); err != nil {
+	if err := c.services.Hosting.Report(ctx, i.Account, i.ID, records.Observation{Kind: records.ObservedGone}); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Reap(ctx); err != nil || c.objects.len() != 0 {
+	if err := c.sweep(ctx); err != nil || c.objects.len() != 0 {
 		t.Errorf("%d objects when none lives: %v", c.objects.len(), err)
 	}
 }

@@ -10,19 +10,22 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/chunk"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 )
 
 // A deleted snapshot keeps its chunks for a volume that is being made of it, and no longer.
 func TestChunksStayUntilTheVolumeIsFilled(t *testing.T) {
-	c, ctx := open(t, 1000, 1<<20, compute.DefaultQuotas()), t.Context()
+	c, ctx := open(t, 1000, 1<<20, records.DefaultQuotas()), t.Context()
 	before := c.objects.len()
-	p, err := c.StartSnapshot(ctx, c.who, &compute.StartInput{SizeGiB: 1, Timeout: 10})
+	p, err := c.services.Snapshots.StartSnapshot(ctx, c.who, &snapshot.StartInput{SizeGiB: 1, Timeout: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
 	data := bytes.Repeat([]byte{7}, chunk.Size)
 	sum := sha256.Sum256(data)
-	if err := errors.Join(c.PutBlock(ctx, c.who, p.ID, chunk.Block{Data: data}, sum[:], 0), c.CompleteSnapshot(ctx, p.Account, p.ID, 1, nil)); err != nil {
+	if err := errors.Join(c.services.Snapshots.PutBlock(ctx, c.who, p.ID, chunk.Block{Data: data}, sum[:], 0), c.services.Snapshots.CompleteSnapshot(ctx, p.Account, p.ID, 1, nil)); err != nil {
 		t.Fatal(err)
 	}
 	v, err := c.CreateVolume(ctx, c.who, &compute.VolumeInput{Zone: "us-east-1a", Disk: compute.DiskRequest{Snapshot: p.ID}})
@@ -30,28 +33,28 @@ func TestChunksStayUntilTheVolumeIsFilled(t *testing.T) {
 		t.Fatal(err)
 	}
 	f, err := os.Create(filepath.Join(t.TempDir(), "disk"))
-	if err := errors.Join(err, c.DeleteSnapshot(ctx, p.Account, p.ID), c.Reap(ctx), c.Restore(ctx, &v.From, f), f.Close()); err != nil {
+	if err := errors.Join(err, c.services.Snapshots.DeleteSnapshot(ctx, p.Account, p.ID), c.sweep(ctx), c.services.Snapshots.Restore(ctx, &v.From, f), f.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(f.Name()); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("the volume has %d other bytes, %v", len(got), err)
 	}
-	if err := errors.Join(c.VolumeMade(ctx, v, ""), c.Reap(ctx)); err != nil || c.objects.len() != before {
+	if err := errors.Join(c.services.Hosting.VolumeCreated(ctx, v, ""), c.sweep(ctx)); err != nil || c.objects.len() != before {
 		t.Errorf("%d chunks are left, %v", c.objects.len()-before, err)
 	}
 }
 
 // An image may have a snapshot twice, and an instance with several volumes of snapshots ends.
 func TestSeveralVolumesOfSnapshots(t *testing.T) {
-	c, ctx := open(t, 1000, 1<<20, compute.DefaultQuotas()), t.Context()
-	p, err := c.StartSnapshot(ctx, c.who, &compute.StartInput{SizeGiB: 1, Timeout: 10})
+	c, ctx := open(t, 1000, 1<<20, records.DefaultQuotas()), t.Context()
+	p, err := c.services.Snapshots.StartSnapshot(ctx, c.who, &snapshot.StartInput{SizeGiB: 1, Timeout: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := c.CompleteSnapshot(ctx, p.Account, p.ID, 0, nil); err != nil {
+	if err := c.services.Snapshots.CompleteSnapshot(ctx, p.Account, p.ID, 0, nil); err != nil {
 		t.Fatal(err)
 	}
-	img, err := c.RegisterSnapshots(ctx, p.Account, compute.ImageSpec{Name: "twice"}, []compute.DiskRequest{{Device: "/dev/sda1", Snapshot: p.ID}, {Device: "/dev/sdf", Snapshot: p.ID}})
+	img, err := c.services.Images.RegisterSnapshots(ctx, p.Account, image.ImageSpec{Name: "twice"}, []compute.DiskRequest{{Device: "/dev/sda1", Snapshot: p.ID}, {Device: "/dev/sdf", Snapshot: p.ID}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -61,7 +64,7 @@ func TestSeveralVolumesOfSnapshots(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, v := range c.volumes(t) {
-		if err := c.VolumeMade(ctx, v.Volume, ""); err != nil {
+		if err := c.services.Hosting.VolumeCreated(ctx, v.Volume, ""); err != nil {
 			t.Fatal(err)
 		}
 	}

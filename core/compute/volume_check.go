@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
@@ -20,17 +22,14 @@ type DiskRequest struct {
 	Delete     *bool
 	NoDevice   bool
 	Virtual    string // ephemeralN, an instance store volume
-	Encryption Encryption
+	Encryption volumekey.Encryption
 	Rate       *int // MiB/s at which the snapshot is copied
 
-	source *Snapshot // set by resolve
+	Source *records.Snapshot // set by resolve
 }
 
-// maxDisks is the maximum number of volumes of an instance: a machine has no more device names.
-const maxDisks = 26
-
-// defaultVolumeType is what EC2 uses if a mapping names no type.
-const defaultVolumeType = "gp2"
+// MaxDisks is the maximum number of volumes of an instance: a machine has no more device names.
+const MaxDisks = 26
 
 // volumeType holds the limits of an EBS volume type, from EC2's documentation of EbsBlockDevice.
 type volumeType struct {
@@ -77,16 +76,12 @@ var deviceName = regexp.MustCompile(`^(/dev/)?(sda1|sd[b-z]|xvd[a-z]|xvd[a-d][a-
 
 var ephemeral = regexp.MustCompile(`^ephemeral([0-9]|1[0-9]|2[0-3])$`)
 
-func invalidMapping(msg string, args ...any) error {
-	return errs.New(errs.Invalid, InvalidDeviceMapping, msg, args...)
-}
-
 // shortName returns a device name without /dev/, as EC2 compares and shows it.
 func shortName(device string) string { return strings.TrimPrefix(device, "/dev/") }
 
-// mergeDisks returns the mappings have, of which the first is that of the root device, as the requests change them.
-func mergeDisks(rootName string, have []Mapping, asked []DiskRequest) ([]DiskRequest, error) {
-	all := requestsOf(have)
+// MergeDisks returns the mappings have, of which the first is that of the root device, as the requests change them.
+func MergeDisks(rootName string, have []records.Mapping, asked []DiskRequest) ([]DiskRequest, error) {
+	all := RequestsOf(have)
 	seen := map[string]bool{}
 	for n := range asked {
 		r := &asked[n]
@@ -94,15 +89,15 @@ func mergeDisks(rootName string, have []Mapping, asked []DiskRequest) ([]DiskReq
 		at := slices.IndexFunc(all, func(x DiskRequest) bool { return shortName(x.Device) == name })
 		switch {
 		case r.Device == "":
-			return nil, errs.New(errs.Invalid, MissingParameter, "The request must contain the parameter BlockDeviceMapping.DeviceName")
+			return nil, errs.New(errs.Invalid, records.MissingParameter, "The request must contain the parameter BlockDeviceMapping.DeviceName")
 		case !root && !deviceName.MatchString(r.Device):
-			return nil, invalidMapping("Invalid device name %s", r.Device)
+			return nil, records.InvalidMappingf("Invalid device name %s", r.Device)
 		case seen[name], !root && at == 0:
-			return nil, invalidMapping("The device '%s' is used in more than one block-device mapping", name)
+			return nil, records.InvalidMappingf("The device '%s' is used in more than one block-device mapping", name)
 		case r.NoDevice && root:
-			return nil, invalidMapping("The root device '%s' cannot be left out", r.Device)
+			return nil, records.InvalidMappingf("The root device '%s' cannot be left out", r.Device)
 		case !r.NoDevice && r.Virtual != "" && (root || !ephemeral.MatchString(r.Virtual)):
-			return nil, invalidMapping("Invalid virtual name '%s' for the device %s", r.Virtual, r.Device)
+			return nil, records.InvalidMappingf("Invalid virtual name '%s' for the device %s", r.Virtual, r.Device)
 		case at < 0:
 			all = append(all, *r)
 		case r.NoDevice || r.Virtual != "" || all[at].Virtual != "":
@@ -119,8 +114,8 @@ func mergeDisks(rootName string, have []Mapping, asked []DiskRequest) ([]DiskReq
 			volumes++
 		}
 	}
-	if volumes > maxDisks {
-		return nil, errs.New(errs.Limit, AttachmentLimit, "An instance has at most %d volumes, not %d.", maxDisks, volumes)
+	if volumes > MaxDisks {
+		return nil, errs.New(errs.Limit, records.AttachmentLimit, "An instance has at most %d volumes, not %d.", MaxDisks, volumes)
 	}
 	return all, nil
 }
@@ -144,14 +139,15 @@ func (r *DiskRequest) override(by *DiskRequest) {
 	setIf(&r.Encryption.Key, by.Encryption.Key)
 }
 
-func requestsOf(mappings []Mapping) (all []DiskRequest) {
+// RequestsOf converts the mappings of an image to requests.
+func RequestsOf(mappings []records.Mapping) (all []DiskRequest) {
 	for _, m := range mappings {
-		all = append(all, m.request())
+		all = append(all, requestOf(m))
 	}
 	return all
 }
 
-func (m Mapping) request() DiskRequest {
+func requestOf(m records.Mapping) DiskRequest {
 	named := func(n int) *int {
 		if n == 0 {
 			return nil
@@ -159,24 +155,24 @@ func (m Mapping) request() DiskRequest {
 		return &n
 	}
 	return DiskRequest{Device: m.Device, Virtual: m.Virtual, Snapshot: m.Snapshot, SizeGiB: named(m.SizeGiB), Type: m.Type, IOPS: named(m.IOPS),
-		Throughput: named(m.Throughput), Delete: &m.Delete, Encryption: Encryption{On: m.Encrypted}}
+		Throughput: named(m.Throughput), Delete: &m.Delete, Encryption: volumekey.Encryption{On: m.Encrypted}}
 }
 
-// mapping validates a request and returns it as the mapping of an image, whose content is encrypted or not.
-func (r *DiskRequest) mapping(encrypted bool) (Mapping, error) {
+// Mapping validates a request and returns it as the mapping of an image, whose content is encrypted or not.
+func (r *DiskRequest) Mapping(encrypted bool) (records.Mapping, error) {
 	if r.Encryption.On && !encrypted || r.Encryption.Key != "" {
-		return Mapping{}, invalidMapping("The encryption of the device %s cannot be changed here; copy the image to do so.", r.Device)
+		return records.Mapping{}, records.InvalidMappingf("The encryption of the device %s cannot be changed here; copy the image to do so.", r.Device)
 	}
-	m := Mapping{Device: r.Device, Snapshot: r.Snapshot, SizeGiB: *r.SizeGiB, Type: cmp.Or(r.Type, defaultVolumeType), Delete: true, Encrypted: encrypted}
+	m := records.Mapping{Device: r.Device, Snapshot: r.Snapshot, SizeGiB: *r.SizeGiB, Type: cmp.Or(r.Type, records.DefaultVolumeType), Delete: true, Encrypted: encrypted}
 	set(&m.IOPS, r.IOPS)
 	set(&m.Throughput, r.Throughput)
 	set(&m.Delete, r.Delete)
 	return m, r.check()
 }
 
-// mapping returns the size, the type and the limits that were asked for.
-func (d *Volume) mapping() Mapping {
-	m := Mapping{SizeGiB: d.SizeGiB, Type: d.Type}
+// MappingOf returns the size, the type and the limits that were asked for.
+func MappingOf(d *records.Volume) records.Mapping {
+	m := records.Mapping{SizeGiB: d.SizeGiB, Type: d.Type}
 	if d.LimitIOPS {
 		m.IOPS = d.IOPS
 	}
@@ -192,32 +188,32 @@ func (d *Volume) mapping() Mapping {
 	return m
 }
 
-// checkRoot returns an error if no instance boots from such a volume.
-func (r *DiskRequest) checkRoot() error {
+// CheckRoot returns an error if no instance boots from such a volume.
+func (r *DiskRequest) CheckRoot() error {
 	if t, _ := typeOfVolume(r.Type); t.noRoot { // EC2 complains of iops even if the request has none, see aws/aws-sdk#542
-		return invalidCombination("The parameter iops is not supported for %s volumes.", r.Type)
+		return records.InvalidCombinationf("The parameter iops is not supported for %s volumes.", r.Type)
 	}
 	return nil
 }
 
 // check validates a request that has a size. The messages are the ones that EC2 is known to return.
 func (r *DiskRequest) check() error {
-	kind := cmp.Or(r.Type, defaultVolumeType)
+	kind := cmp.Or(r.Type, records.DefaultVolumeType)
 	t, ok := typeOfVolume(kind)
 	if !ok {
-		return invalidValue("Value (%s) for parameter volumeType is invalid.", kind)
+		return records.InvalidValuef("Value (%s) for parameter volumeType is invalid.", kind)
 	}
 	size := *r.SizeGiB
 	switch {
 	case r.Rate != nil && r.Snapshot == "":
-		return invalidCombination("The parameter volumeInitializationRate requires a snapshot.")
+		return records.InvalidCombinationf("The parameter volumeInitializationRate requires a snapshot.")
 	case r.Rate != nil && (*r.Rate < minRate || *r.Rate > maxRate):
-		return invalidValue("Value (%d) for parameter volumeInitializationRate is invalid. It must be between %d and %d.", *r.Rate, minRate, maxRate)
+		return records.InvalidValuef("Value (%d) for parameter volumeInitializationRate is invalid. It must be between %d and %d.", *r.Rate, minRate, maxRate)
 	case size < t.minGiB:
-		return invalidValue("The volume size is invalid for %s volumes: %d GiB. %s volumes must be at least %d GiB in size. "+
+		return records.InvalidValuef("The volume size is invalid for %s volumes: %d GiB. %s volumes must be at least %d GiB in size. "+
 			"Please specify a volume size above the minimum limit", kind, size, kind, t.minGiB)
 	case size > t.maxGiB:
-		return invalidValue("Volume of %dGiB is too large for volume type %s; maximum is %dGiB", size, kind, t.maxGiB)
+		return records.InvalidValuef("Volume of %dGiB is too large for volume type %s; maximum is %dGiB", size, kind, t.maxGiB)
 	}
 	return r.checkPerformance(kind, &t, size)
 }
@@ -226,18 +222,18 @@ func (r *DiskRequest) checkPerformance(kind string, t *volumeType, size int) err
 	iops := gp3IOPS
 	switch {
 	case r.IOPS != nil && t.maxIOPS == 0:
-		return invalidCombination("The parameter iops is not supported for %s volumes.", kind)
+		return records.InvalidCombinationf("The parameter iops is not supported for %s volumes.", kind)
 	case r.IOPS == nil && t.maxIOPS != 0 && kind != "gp3":
-		return invalidCombination("The parameter iops must be specified for %s volumes.", kind)
+		return records.InvalidCombinationf("The parameter iops must be specified for %s volumes.", kind)
 	case r.IOPS != nil:
 		iops = *r.IOPS
 		switch {
 		case iops < t.minIOPS:
-			return invalidValue("Volume iops of %d is too low; minimum is %d.", iops, t.minIOPS)
+			return records.InvalidValuef("Volume iops of %d is too low; minimum is %d.", iops, t.minIOPS)
 		case iops > t.maxIOPS:
-			return invalidValue("Volume iops of %d is too high; maximum is %d.", iops, t.maxIOPS)
+			return records.InvalidValuef("Volume iops of %d is too high; maximum is %d.", iops, t.maxIOPS)
 		case iops > max(t.perGiB*size, t.baseline(kind)):
-			return invalidValue("Iops to volume size ratio of %f is too high; maximum is %d", float64(iops)/float64(size), t.perGiB)
+			return records.InvalidValuef("Iops to volume size ratio of %f is too high; maximum is %d", float64(iops)/float64(size), t.perGiB)
 		}
 	}
 	if r.Throughput == nil {
@@ -246,13 +242,13 @@ func (r *DiskRequest) checkPerformance(kind string, t *volumeType, size int) err
 	th := *r.Throughput
 	switch {
 	case kind != "gp3":
-		return invalidCombination("The throughput parameter is not supported for %s volumes.", kind)
+		return records.InvalidCombinationf("The throughput parameter is not supported for %s volumes.", kind)
 	case th < gp3Throughput:
-		return invalidValue("Volume throughput of %d is too low; minimum is %d.", th, gp3Throughput)
+		return records.InvalidValuef("Volume throughput of %d is too low; minimum is %d.", th, gp3Throughput)
 	case th > gp3MostThroughput:
-		return invalidValue("Volume throughput of %d is too high; maximum is %d.", th, gp3MostThroughput)
+		return records.InvalidValuef("Volume throughput of %d is too high; maximum is %d.", th, gp3MostThroughput)
 	case float64(th) > gp3ThroughputPerIOPS*float64(iops):
-		return invalidValue("Throughput (MiBps) to iops ratio of %f is too high; maximum is %f MiBps per iops.", float64(th)/float64(iops), gp3ThroughputPerIOPS)
+		return records.InvalidValuef("Throughput (MiBps) to iops ratio of %f is too high; maximum is %f MiBps per iops.", float64(th)/float64(iops), gp3ThroughputPerIOPS)
 	}
 	return nil
 }
@@ -265,8 +261,8 @@ func (t *volumeType) baseline(kind string) int {
 	return 0
 }
 
-// perform sets the IOPS and the throughput of a volume. Only those that the request names are enforced.
-func (d *Volume) perform(r *DiskRequest) {
+// setPerformance sets the IOPS and the throughput of a volume. Only those that the request names are enforced.
+func setPerformance(d *records.Volume, r *DiskRequest) {
 	d.IOPS, d.Throughput, d.LimitIOPS, d.LimitBytes = 0, 0, r.IOPS != nil, r.Throughput != nil
 	switch d.Type {
 	case "gp2":

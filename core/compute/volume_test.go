@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -19,24 +20,24 @@ func (c *cloud) withDisk(stays bool) *compute.RunInput {
 	return in
 }
 
-func (c *cloud) end(t *testing.T, i *compute.Instance) {
+func (c *cloud) end(t *testing.T, i *records.Instance) {
 	t.Helper()
 	if _, err := c.Terminate(t.Context(), i.Account, []string{i.ID}); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Report(t.Context(), i.Account, i.ID, compute.Observation{Seen: compute.SeenGone}); err != nil {
+	if err := c.services.Hosting.Report(t.Context(), i.Account, i.ID, records.Observation{Kind: records.ObservedGone}); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // volumes are those of the account by their ids.
-func (c *cloud) volumes(t *testing.T) map[string]compute.VolumeShown {
+func (c *cloud) volumes(t *testing.T) map[string]compute.VolumeDescription {
 	t.Helper()
 	list, err := c.Volumes(t.Context(), c.who.AccountID)
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := map[string]compute.VolumeShown{}
+	all := map[string]compute.VolumeDescription{}
 	for _, v := range list {
 		all[v.ID] = v
 	}
@@ -45,7 +46,7 @@ func (c *cloud) volumes(t *testing.T) map[string]compute.VolumeShown {
 
 // A volume that outlives its instance keeps its tags and its place in the quota, until the host has removed it.
 func TestVolumesOutliveTheirInstance(t *testing.T) {
-	q := compute.DefaultQuotas()
+	q := records.DefaultQuotas()
 	q.Volumes = 3
 	c := open(t, 1000, 1<<20, q)
 	ctx := t.Context()
@@ -58,10 +59,10 @@ func TestVolumesOutliveTheirInstance(t *testing.T) {
 	if all := c.volumes(t); len(all) != 2 || all[root].Instance != i.ID || all[data].Disks[i.ID].Device != "/dev/sdf" || all[data].SizeGiB != 5 || all[data].Host != host {
 		t.Fatalf("%+v", all)
 	}
-	if _, err := c.Run(ctx, c.who, c.withDisk(false)); errs.ReasonOf(err) != compute.VolumeLimit {
+	if _, err := c.Run(ctx, c.who, c.withDisk(false)); errs.ReasonOf(err) != records.VolumeLimit {
 		t.Errorf("beyond the quota: %v", err)
 	}
-	if err := c.DeleteVolume(ctx, i.Account, data); errs.ReasonOf(err) != compute.VolumeInUse {
+	if err := c.DeleteVolume(ctx, i.Account, data); errs.ReasonOf(err) != records.VolumeInUse {
 		t.Errorf("deleting a volume in use: %v", err)
 	}
 	c.end(t, i)
@@ -72,15 +73,15 @@ func TestVolumesOutliveTheirInstance(t *testing.T) {
 	if err := c.DeleteVolume(ctx, i.Account, data); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.DeleteVolume(ctx, i.Account, data); errs.ReasonOf(err) != compute.VolumeNotFound {
+	if err := c.DeleteVolume(ctx, i.Account, data); errs.ReasonOf(err) != records.VolumeNotFound {
 		t.Errorf("deleting it again: %v", err)
 	}
-	doomed, err := c.VolumesWithWork(ctx, host)
+	doomed, err := c.services.Hosting.VolumesWithWork(ctx, host)
 	if err != nil || len(doomed) != 1 || doomed[0] != data || !c.volumes(t)[data].Deleting {
 		t.Fatalf("the host is to remove %v, %v", doomed, err)
 	}
 	for range 2 { // a report may come twice
-		if err := c.VolumeGone(ctx, host, data); err != nil {
+		if err := c.services.Hosting.VolumeDeleted(ctx, host, data); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -100,7 +101,7 @@ func TestVolumesOutliveTheirInstance(t *testing.T) {
 
 // The bytes of a deregistered image stay as long as a root volume lies on them, with or without an instance.
 func TestVolumesKeepTheirImage(t *testing.T) {
-	c := open(t, 1000, 1<<20, compute.DefaultQuotas())
+	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
 	in := c.input(1, 1)
 	stays := false
@@ -110,27 +111,27 @@ func TestVolumesKeepTheirImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	i := res.Instances[0]
-	if err := c.Deregister(ctx, i.Account, c.image); err != nil {
+	if err := c.services.Images.Deregister(ctx, i.Account, c.image); err != nil {
 		t.Fatal(err)
 	}
 	c.end(t, i)
-	if err := c.Reap(ctx); err != nil || c.objects.len() != 1 {
+	if err := c.sweep(ctx); err != nil || c.objects.len() != 1 {
 		t.Errorf("%d objects while the volume is there: %v", c.objects.len(), err)
 	}
 	if err := c.DeleteVolume(ctx, i.Account, i.Disks[0].Volume); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.VolumeGone(ctx, host, i.Disks[0].Volume); err != nil {
+	if err := c.services.Hosting.VolumeDeleted(ctx, host, i.Disks[0].Volume); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Reap(ctx); err != nil || c.objects.len() != 0 {
+	if err := c.sweep(ctx); err != nil || c.objects.len() != 0 {
 		t.Errorf("%d objects when it is gone: %v", c.objects.len(), err)
 	}
 }
 
 // Instances of a store that knows no volumes get them when it is opened.
 func TestDisksBecomeVolumes(t *testing.T) {
-	c := open(t, 1000, 1<<20, compute.DefaultQuotas())
+	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
 	res, err := c.Run(ctx, c.who, c.input(1, 1))
 	if err != nil {
@@ -139,7 +140,7 @@ func TestDisksBecomeVolumes(t *testing.T) {
 	i := res.Instances[0]
 	before := c.volumes(t)[i.Disks[0].Volume]
 	var b kv.Batch
-	b.Delete(compute.VolumeRow(i.Account, i.Disks[0].Volume))
+	b.Delete(records.VolumeRow(i.Account, i.Disks[0].Volume))
 	if _, err := c.store.Commit(ctx, kv.Control, &b); err != nil {
 		t.Fatal(err)
 	}

@@ -17,7 +17,7 @@ type Host struct {
 	Architecture string
 	Hypervisor   string
 	Up           bool
-	Silent       bool  // it is up, but does not answer at the moment
+	Unresponsive bool  // the host is up, but does not respond at the moment
 	Cordoned     bool  // it takes no further instances
 	Draining     bool  // and no volumes
 	VCPUs        int64 // that may be given out
@@ -33,7 +33,7 @@ type Request struct {
 	VCPUs        int64
 	MemoryMiB    int64
 
-	Near, Apart []string // hosts that its placement group prefers, and forbids
+	Near, Avoid []string // hosts that its placement group prefers, and forbids
 
 	// For an instance that moves.
 	Leaving    string // the host that it is on
@@ -76,11 +76,11 @@ func (h *Host) unfit(r *Request) string {
 		return "not up"
 	case h.Cordoned || r.Leaving != "" && h.ID == r.Leaving:
 		return "cordoned or draining"
-	case r.Leaving != "" && h.Silent:
+	case r.Leaving != "" && h.Unresponsive:
 		return "not answering"
 	case r.Hypervisor != "" && h.Hypervisor != r.Hypervisor:
 		return "another hypervisor"
-	case slices.Contains(r.Apart, h.ID):
+	case slices.Contains(r.Avoid, h.ID):
 		return "in use by the placement group"
 	case h.UsedVCPUs+r.VCPUs > h.VCPUs:
 		return "too few free vCPUs"
@@ -92,7 +92,7 @@ func (h *Host) unfit(r *Request) string {
 
 // Pick returns the place of the best host for r, or a *Refusal. Of the hosts that fit, the one with the largest share left of
 // what is scarcest on it wins, which spreads instances; equals are told apart by id, so that the choice is the same everywhere.
-// Before that count, in this order: that a host answers, Near, and Prefer.
+// Before that count, in this order: that a host responds, Near, and Prefer.
 func Pick(hosts []Host, r Request) (int, error) {
 	best := -1
 	var bestLeft float64
@@ -103,7 +103,7 @@ func Pick(hosts []Host, r Request) (int, error) {
 		}
 		left := min(share(h.VCPUs-h.UsedVCPUs-r.VCPUs, h.VCPUs), share(h.MemoryMiB-h.UsedMiB-r.MemoryMiB, h.MemoryMiB))
 		switch { // a share is at most 1
-		case h.Silent:
+		case h.Unresponsive:
 			left -= 2
 		case slices.Contains(r.Near, h.ID):
 			left += 4

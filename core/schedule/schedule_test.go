@@ -2,8 +2,12 @@ package schedule_test
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
+
+	"github.com/cockroachdb/datadriven"
 
 	"github.com/aureole-cloud/aureole/core/schedule"
 )
@@ -12,45 +16,90 @@ func host(id string, vcpus, mib int64) schedule.Host {
 	return schedule.Host{ID: id, Zones: []string{"z", "a"}, Architecture: "x86_64", Up: true, VCPUs: vcpus, MemoryMiB: mib}
 }
 
-func TestPick(t *testing.T) {
-	small := schedule.Request{Zone: "a", Architecture: "x86_64", VCPUs: 2, MemoryMiB: 1024}
-	for _, tc := range []struct {
-		name  string
-		hosts []schedule.Host
-		ask   schedule.Request
-		want  string // the host, or the refusal's text
-	}{
-		{"none", nil, small, "there is no host"},
-		{"the only one", []schedule.Host{host("h1", 2, 1024)}, small, "h1"},
-		{"exactly full is not too full", []schedule.Host{{ID: "h1", Zones: []string{"z", "a"}, Architecture: "x86_64", Up: true, VCPUs: 4, MemoryMiB: 2048, UsedVCPUs: 2, UsedMiB: 1024}}, small, "h1"},
-		{"the emptier", []schedule.Host{{ID: "h1", Zones: []string{"z", "a"}, Architecture: "x86_64", Up: true, VCPUs: 8, MemoryMiB: 8192, UsedVCPUs: 4}, host("h2", 8, 8192)}, small, "h2"},
-		{"scarcest counts", []schedule.Host{
-			{ID: "h1", Zones: []string{"z", "a"}, Architecture: "x86_64", Up: true, VCPUs: 100, MemoryMiB: 4096, UsedMiB: 3000},
-			{ID: "h2", Zones: []string{"z", "a"}, Architecture: "x86_64", Up: true, VCPUs: 8, MemoryMiB: 8192, UsedVCPUs: 2}}, small, "h2"},
-		{"equals by id", []schedule.Host{host("h2", 8, 8192), host("h1", 8, 8192)}, small, "h1"},
-		{"any zone", []schedule.Host{host("h1", 8, 8192)}, schedule.Request{Architecture: "x86_64", VCPUs: 1, MemoryMiB: 1}, "h1"},
-		{"why not", []schedule.Host{host("h1", 1, 8192), host("h2", 1, 8192), host("h3", 8, 8),
-			{ID: "h4", Zones: []string{"b"}}, {ID: "h5", Zones: []string{"a"}, Architecture: "aarch64"}, {ID: "h6", Zones: []string{"a"}, Architecture: "x86_64"}}, small,
-			"too few free vCPUs (2 of 6), another architecture (1 of 6), another zone (1 of 6), not up (1 of 6), too little free memory (1 of 6)"},
-	} {
-		got := ""
-		i, err := schedule.Pick(tc.hosts, tc.ask)
-		if err != nil {
-			var r *schedule.Refusal
-			if !errors.As(err, &r) {
-				t.Errorf("%s: %v is no refusal", tc.name, err)
+// TestPlacementRules runs the files in testdata; the flag -rewrite updates their expected output. There are two commands:
+//
+//	hosts    replaces the hosts. Each line has an id and the settings that differ from an empty host in zone a with
+//	         8 vCPUs and 8192 MiB.
+//	place    places instances with 2 vCPUs and 1024 MiB in zone a, unless the arguments say otherwise. It prints the
+//	         host of each instance, or why no host fits.
+func TestPlacementRules(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		var hosts []schedule.Host
+		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			switch d.Cmd {
+			case "hosts":
+				hosts = nil
+				for line := range strings.Lines(d.Input) {
+					hosts = append(hosts, parseHost(t, line))
+				}
+			case "place":
+				return place(t, d, hosts)
+			default:
+				d.Fatalf(t, "unknown command %q", d.Cmd)
 			}
-			got = err.Error()
-		} else {
-			got = tc.hosts[i].ID
+			return ""
+		})
+	})
+}
+
+func parseHost(t *testing.T, line string) schedule.Host {
+	id, args, err := datadriven.ParseLine(line)
+	if err != nil {
+		t.Fatalf("parsing the host %q: %v", line, err)
+	}
+	h, down := host(id, 8, 8192), false
+	scan(t, args, map[string]any{
+		"zones": &h.Zones, "arch": &h.Architecture, "hypervisor": &h.Hypervisor, "vcpus": &h.VCPUs, "mib": &h.MemoryMiB,
+		"used-vcpus": &h.UsedVCPUs, "used-mib": &h.UsedMiB, "down": &down, "unresponsive": &h.Unresponsive,
+		"cordoned": &h.Cordoned,
+	})
+	h.Up = !down
+	return h
+}
+
+func place(t *testing.T, d *datadriven.TestData, hosts []schedule.Host) string {
+	r := schedule.Request{Zone: "a", Architecture: "x86_64", VCPUs: 2, MemoryMiB: 1024}
+	count, anyZone := int64(1), false
+	scan(t, d.CmdArgs, map[string]any{
+		"count": &count, "zone": &r.Zone, "any-zone": &anyZone, "arch": &r.Architecture, "vcpus": &r.VCPUs,
+		"mib": &r.MemoryMiB, "near": &r.Near, "avoid": &r.Avoid, "leaving": &r.Leaving, "hypervisor": &r.Hypervisor,
+		"prefer": &r.Prefer,
+	})
+	if anyZone {
+		r.Zone = ""
+	}
+	var out strings.Builder
+	for range count {
+		n, err := schedule.Pick(hosts, r)
+		if refusal, ok := errors.AsType[*schedule.Refusal](err); ok {
+			fmt.Fprintln(&out, "refused:", refusal)
+			continue
+		} else if err != nil {
+			d.Fatalf(t, "Pick returned %v, want a host or a refusal", err)
 		}
-		if got != tc.want {
-			t.Errorf("%s: %s, want %s", tc.name, got, tc.want)
+		hosts[n].Take(r)
+		fmt.Fprintln(&out, hosts[n].ID)
+	}
+	return out.String()
+}
+
+// scan stores each argument in the variable of its name.
+func scan(t *testing.T, args []datadriven.CmdArg, variables map[string]any) {
+	for _, arg := range args {
+		switch to := variables[arg.Key].(type) {
+		case *bool:
+			*to = true
+		case *[]string:
+			*to = arg.Vals
+		case nil:
+			t.Fatalf("unknown argument %q", arg.Key)
+		default:
+			arg.Scan(t, 0, to)
 		}
 	}
 }
 
-// Whatever comes, no host is given more than it has, and an instance is refused only when no host has room.
+// Whatever comes, no host is given more than it has, and an instance is refused only when no host has capacity.
 func TestPickNeverOverfills(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))

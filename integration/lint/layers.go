@@ -36,9 +36,8 @@ var layers = map[string][]string{
 	"core/network":      {"netfw/constraint", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "core/controlstore", "storage/kv"},
 	"core/kms":          {"core/errs", "core/iam", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
 	"core/object":       {"core/object/...", "core/controller", "core/errs", "core/checksum/...", "core/compat", "core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref", "storage/blobpool", "storage/keys", "storage/kv"},
-	"core/chunk":        {"core/errs", "storage/keys", "storage/kv"},
+	"core/chunk":        {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
 	"core/schedule":     {},
-	"core/compute":      {"core/errs", "core/iam", "core/idempotency", "core/ids", "core/chunk", "core/kms", "core/network", "core/schedule", "core/tags", "storage/keys", "core/controlstore", "storage/kv"},
 
 	"core/launchtemplate": {"core/controlstore", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
 
@@ -56,6 +55,19 @@ var layers = map[string][]string{
 	"core/object/rows":         {"core/checksum", "core/controlstore", "storage/blobref", "storage/keys", "storage/kv"},
 	"core/object/tagging":      {"core/errs"},
 	"core/object/storageclass": {"core/errs"},
+
+	// EC2's control plane, from the bottom up.
+	"core/compute/records":      {"core/chunk", "core/controller", "core/controlstore", "core/errs", "core/ids", "core/network", "core/schedule", "core/tags", "storage/keys", "storage/kv"},
+	"core/compute/diskfile":     {"core/chunk", "core/errs", "core/iam"},
+	"core/compute/placement":    {"core/compute/records", "core/errs", "core/schedule", "storage/kv"},
+	"core/compute/volumekey":    {"core/chunk", "core/compute/records", "core/errs", "core/iam", "core/kms"},
+	"core/compute":              {"core/compute/placement", "core/compute/records", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency", "core/ids", "core/network", "core/tags", "storage/keys", "storage/kv"},
+	"core/compute/snapshot":     {"core/chunk", "core/compute/diskfile", "core/compute/placement", "core/compute/records", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
+	"core/compute/image":        {"core/chunk", "core/compute", "core/compute/diskfile", "core/compute/records", "core/compute/snapshot", "core/compute/volumekey", "core/controller", "core/controlstore", "core/errs", "core/iam", "core/idempotency", "core/ids", "core/tags", "storage/kv"},
+	"core/compute/recyclebin":   {"core/compute/image", "core/compute/records", "core/compute/snapshot", "core/controller", "core/controlstore", "core/errs", "core/ids", "storage/kv"},
+	"core/compute/hosting":      {"core/compute/placement", "core/compute/records", "core/compute/snapshot", "core/controller", "core/controlstore", "core/errs", "storage/kv"},
+	"core/compute/controlplane": {"core/chunk", "core/compute/...", "core/controller", "core/iam", "core/kms", "core/network", "storage/kv"},
+
 	// The agent connects the records in the store with the machines and networks of the host.
 	"core/agent":            {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network", "hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
 	"core/agent/instance":   {"core/agent/internal/...", "core/controller", "core/compute/...", "core/errs", "core/agent/hostnet", "core/agent/imagecache", "core/agent/volume", "hypervisor", "hypervisor/image", "storage/peer", "storage/replica"},

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/hypervisor/tinyimage"
 )
 
@@ -187,6 +187,6 @@ processors and the memory of --type then begin there. The guest must take part, 
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error { return cl.WarmImage(ctx, a[0], instanceType) })
 		},
 	}
-	c.Flags().StringVar(&instanceType, "type", compute.WarmType, "instance `type`")
+	c.Flags().StringVar(&instanceType, "type", image.WarmType, "instance `type`")
 	return c
 }

@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
@@ -15,22 +16,22 @@ func (b *backend) AddImage(ctx context.Context, n adminapi.NewImage, next func()
 	_, root := b.iam.Root()
 	who := root.Principal
 	if n.Existing {
-		img, err := b.compute.ImageNamed(ctx, who.AccountID, n.Name)
+		img, err := b.compute.Images.ImageNamed(ctx, who.AccountID, n.Name)
 		if err != nil || img != nil {
 			return shownImage(img), err
 		}
 	}
-	spec := compute.ImageSpec{
+	spec := image.ImageSpec{
 		Name: n.Name, Description: n.Description, Architecture: n.Architecture, BootMode: n.BootMode, Cmdline: n.Cmdline, Public: n.Public,
 		Alias: n.Alias, ENA: true,
 	}
 	if n.Location != "" {
-		img, err := b.compute.Register(ctx, who, spec, n.Location)
+		img, err := b.compute.Images.Register(ctx, who, spec, n.Location)
 		return shownImage(img), err
 	}
-	img, err := b.compute.AddImage(ctx, who.AccountID, spec, func() (compute.Part, error) {
+	img, err := b.compute.Images.AddImage(ctx, who.AccountID, spec, func() (image.Part, error) {
 		name, body, err := next()
-		return compute.Part{Name: name, Body: body}, err
+		return image.Part{Name: name, Body: body}, err
 	})
 	return shownImage(img), err
 }
@@ -39,14 +40,14 @@ func (b *backend) AddImage(ctx context.Context, n adminapi.NewImage, next func()
 func (b *backend) WarmImage(ctx context.Context, id, instanceType string) error {
 	_, root := b.iam.Root()
 	account := root.Principal.AccountID
-	img, err := b.compute.EnableFastLaunch(ctx, account, id, instanceType)
-	for ; err == nil; img, err = b.compute.Image(ctx, account, id) {
+	img, err := b.compute.Images.EnableFastLaunch(ctx, account, id, instanceType)
+	for ; err == nil; img, err = b.compute.Images.Image(ctx, account, id) {
 		switch f := img.FastLaunch; {
 		case f == nil:
 			return errs.New(errs.Conflict, "", "fast launch was disabled meanwhile")
-		case f.State == compute.FastFailed:
+		case f.State == records.FastFailed:
 			return errs.New(errs.Invalid, "", "%s", f.Problem)
-		case f.State == compute.FastEnabled:
+		case f.State == records.FastEnabled:
 			return nil
 		}
 		select {
@@ -58,7 +59,7 @@ func (b *backend) WarmImage(ctx context.Context, id, instanceType string) error 
 	return err
 }
 
-func shownImage(img *compute.Image) adminapi.Image {
+func shownImage(img *records.Image) adminapi.Image {
 	if img == nil {
 		return adminapi.Image{}
 	}

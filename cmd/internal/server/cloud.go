@@ -7,7 +7,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/network"
 )
 
@@ -49,14 +50,14 @@ func (s *Server) openCompute(ctx context.Context) error {
 		return err
 	}
 	s.images = images
-	c := compute.Config{
+	c := controlplane.Config{
 		Store: s.store, Network: s.networks, IAM: s.iam, Objects: images, Upload: images.upload, Inspector: inspector{}, Logger: s.log.With("part", "compute"),
-		Scratch: s.scratchFolder(), Quotas: compute.Quotas{Instances: int64(s.cfg.QuotaInstances), VCPUs: int64(s.cfg.QuotaVCPUs), Volumes: int64(s.cfg.QuotaVolumes)},
+		Scratch: s.scratchFolder(), Quotas: records.Quotas{Instances: int64(s.cfg.QuotaInstances), VCPUs: int64(s.cfg.QuotaVCPUs), Volumes: int64(s.cfg.QuotaVolumes)},
 		Visible: s.cfg.TerminatedFor, Types: typesOf(s.types), Keys: keyPair,
 	}
 	c.Disabled, c.Console, c.Screenshot, c.KMS = s.noHost, s.console, s.screenshot, s.keys
-	c.Silent = s.silent
-	if s.compute, err = compute.Open(ctx, c); err != nil {
+	c.Unresponsive = s.silent
+	if s.compute, err = controlplane.Open(ctx, c); err != nil {
 		return err
 	}
 	s.onClose("instances", func() error { s.compute.Close(); return nil })

@@ -12,6 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -134,9 +135,9 @@ func (s *Server) followRoster(ctx context.Context) error {
 			err = errors.Join(err, cerr)
 		}
 		if m.State == cluster.Removed {
-			err = errors.Join(err, s.objects.Leases.Revoke(ctx, m.ID), s.compute.RemoveHost(ctx, m.ID))
+			err = errors.Join(err, s.objects.Leases.Revoke(ctx, m.ID), s.compute.Hosting.RemoveHost(ctx, m.ID))
 		} else if m.State == cluster.Draining {
-			err = errors.Join(err, s.compute.DrainHost(ctx, m.ID, false))
+			err = errors.Join(err, s.compute.Hosting.DrainHost(ctx, m.ID, false))
 		}
 	}
 	return err
@@ -208,7 +209,7 @@ func (s *Server) console(ctx context.Context, host, instance string, most int) (
 	}
 	text, err := s.member.node.Load().Call(ctx, host, peer.Console, peer.Message{}.Bytes([]byte(instance)).Uint(uint64(most)))
 	if err != nil {
-		return c, &errs.E{Kind: errs.Unavailable, Reason: compute.Unavailable, Msg: "The console cannot be read from the host of the instance.", Err: err}
+		return c, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: "The console cannot be read from the host of the instance.", Err: err}
 	}
 	err = json.Unmarshal(text, &c)
 	return c, err

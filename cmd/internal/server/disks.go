@@ -6,17 +6,17 @@ import (
 	"syscall"
 
 	"github.com/aureole-cloud/aureole/core/chunk"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/diskfile"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
 
-// inspector implements compute.Inspector for disk images of users.
+// inspector implements diskfile.Inspector for disk images of users.
 type inspector struct{}
 
-var _ compute.Inspector = inspector{}
+var _ diskfile.Inspector = inspector{}
 
-// Inspect implements compute.Inspector.
+// Inspect implements diskfile.Inspector.
 func (inspector) Inspect(ctx context.Context, path string) (string, int64, error) {
 	info, err := image.Verify(ctx, path)
 	format := string(info.Format)
@@ -26,14 +26,14 @@ func (inspector) Inspect(ctx context.Context, path string) (string, int64, error
 	return format, info.VirtualSize, diskError(err)
 }
 
-// Convert implements compute.Inspector.
+// Convert implements diskfile.Inspector.
 func (inspector) Convert(ctx context.Context, from, to string) (string, error) {
 	info, err := image.Convert(ctx, from, to)
 	return string(info.Format), diskError(err)
 }
 
-// Open implements compute.Inspector.
-func (inspector) Open(ctx context.Context, path string) (b compute.Blocks, err error) {
+// Open implements diskfile.Inspector.
+func (inspector) Open(ctx context.Context, path string) (b chunk.Source, err error) {
 	info, err := image.Inspect(path)
 	if err != nil {
 		return b, diskError(err)
@@ -45,7 +45,7 @@ func (inspector) Open(ctx context.Context, path string) (b compute.Blocks, err e
 	return b, err
 }
 
-// Pack implements compute.Inspector.
+// Pack implements diskfile.Inspector.
 func (inspector) Pack(ctx context.Context, from, have, to, want string) error {
 	if want == "vhd" {
 		want = string(image.VHD)
@@ -57,10 +57,10 @@ func (inspector) Pack(ctx context.Context, from, have, to, want string) error {
 // server.
 func diskError(err error) error {
 	if fault := image.Fault(err); fault != "" {
-		return &compute.DiskError{Text: fault, Err: err}
+		return &diskfile.DiskError{Text: fault, Err: err}
 	}
 	if errors.Is(err, syscall.ENOSPC) {
-		return &compute.DiskError{Text: "the server has no room for it", Err: err}
+		return &diskfile.DiskError{Text: "the server has no room for it", Err: err}
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"net"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/cluster"
 )
@@ -19,7 +19,7 @@ func (s *Server) hostAddress() string {
 	return s.member.listener.Addr().(*net.TCPAddr).IP.String()
 }
 
-// silent implements compute.Config.Silent.
+// silent implements records.Config.Unresponsive.
 func (s *Server) silent(host string) bool {
 	return !s.store.Alone() && host != s.dir.ID() && !s.member.node.Load().Up(host)
 }
@@ -29,10 +29,10 @@ func (s *Server) removeFormerHosts(ctx context.Context) error {
 	if !s.store.Alone() {
 		return nil
 	}
-	hosts, err := s.compute.Hosts(ctx)
+	hosts, err := s.compute.Hosting.Hosts(ctx)
 	for _, h := range hosts {
 		if h.ID != s.dir.ID() && h.Lease > 0 {
-			err = errors.Join(err, s.compute.RemoveHost(ctx, h.ID))
+			err = errors.Join(err, s.compute.Hosting.RemoveHost(ctx, h.ID))
 		}
 	}
 	return err
@@ -40,7 +40,7 @@ func (s *Server) removeFormerHosts(ctx context.Context) error {
 
 // hosts returns the hosts among the members.
 func (s *Server) hosts(ctx context.Context, roster *cluster.Roster) (all []adminapi.Host, err error) {
-	hosts, err := s.compute.Hosts(ctx)
+	hosts, err := s.compute.Hosting.Hosts(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -59,19 +59,19 @@ func (s *Server) hosts(ctx context.Context, roster *cluster.Roster) (all []admin
 	return all, nil
 }
 
-func (s *Server) describeHost(ctx context.Context, name string, h *compute.HostUse) (adminapi.Host, error) {
-	instances, err := s.compute.Bound(ctx, h.ID)
-	volumes, verr := s.compute.VolumesOn(ctx, h.ID)
+func (s *Server) describeHost(ctx context.Context, name string, h *records.HostUsage) (adminapi.Host, error) {
+	instances, err := s.compute.Hosting.InstancesOn(ctx, h.ID)
+	volumes, verr := s.compute.Hosting.VolumesOn(ctx, h.ID)
 	shown := adminapi.Host{
 		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture, Hypervisor: h.Hypervisor,
 		State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining, VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB,
 		UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes), Instances: []adminapi.HostInstance{},
 	}
-	if h.State == compute.HostUp { // it is not empty before it has removed the files of those that have left
-		left, lerr := s.compute.VolumesLeft(ctx, h.ID)
+	if h.State == records.HostUp { // it is not empty before it has removed the files of those that have left
+		left, lerr := s.compute.Hosting.ObsoleteVolumes(ctx, h.ID)
 		shown.Volumes, verr = shown.Volumes+len(left), errors.Join(verr, lerr)
 	}
-	recovery, rerr := s.compute.RecoveryHosts(ctx, instances)
+	recovery, rerr := s.compute.Hosting.RecoveryHosts(ctx, instances)
 	for _, i := range instances {
 		shown.Instances = append(shown.Instances, adminapi.HostInstance{
 			ID: i.ID, State: i.State.String(), RecoversOn: recovery[i.ID], MovesTo: i.MoveTo, MoveError: i.MoveError,
@@ -82,7 +82,7 @@ func (s *Server) describeHost(ctx context.Context, name string, h *compute.HostU
 
 // hostLoad returns how many instances and volumes a member has.
 func (s *Server) hostLoad(ctx context.Context, member string) (instances, volumes int, err error) {
-	h, err := s.describeHost(ctx, "", &compute.HostUse{Host: compute.Host{ID: member}})
+	h, err := s.describeHost(ctx, "", &records.HostUsage{Host: records.Host{ID: member}})
 	return len(h.Instances), h.Volumes, err
 }
 
@@ -105,9 +105,9 @@ func (s *Server) changeHostOnly(ctx context.Context, c adminapi.MemberChange) (p
 func (s *Server) changeHost(ctx context.Context, id, verb string) error {
 	switch verb {
 	case "drain":
-		return s.compute.DrainHost(ctx, id, true)
+		return s.compute.Hosting.DrainHost(ctx, id, true)
 	case "remove":
-		return s.compute.RemoveHost(ctx, id)
+		return s.compute.Hosting.RemoveHost(ctx, id)
 	}
-	return s.compute.CordonHost(ctx, id, verb == "cordon")
+	return s.compute.Hosting.CordonHost(ctx, id, verb == "cordon")
 }

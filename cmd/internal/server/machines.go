@@ -18,6 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent"
 	"github.com/aureole-cloud/aureole/core/agent/hostnet"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
@@ -92,7 +93,7 @@ func (m *machines) console(ctx context.Context, _, instance string, most int) (c
 	a, why := m.agent, m.why
 	m.mu.Unlock()
 	if a == nil {
-		return compute.Console{}, &errs.E{Kind: errs.Unavailable, Reason: compute.Unavailable, Msg: "The console cannot be read: " + why + "."}
+		return compute.Console{}, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: "The console cannot be read: " + why + "."}
 	}
 	return a.Console(ctx, instance, most)
 }

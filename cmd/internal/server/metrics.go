@@ -12,7 +12,7 @@ func (s *Server) registerMetrics() error {
 	if err := s.registry.Register(observe.Cluster{Shards: s.shards, Node: s.member.node.Load, Differing: s.member.differing.Load}); err != nil {
 		return err
 	}
-	return errors.Join(s.registry.Register(observe.Background(s.objects.Background)), s.registry.Register(observe.Instances{Count: s.compute.Count}), observe.Register(s.registry, observe.Sources{
+	return errors.Join(s.registry.Register(observe.Background(s.objects.Background)), s.registry.Register(observe.Instances{Count: s.compute.Instances.Count}), observe.Register(s.registry, observe.Sources{
 		Build:    buildinfo.Read(),
 		Requests: s.requests,
 		Conns:    s.front.Conns,

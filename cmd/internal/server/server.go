@@ -36,7 +36,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/recovery"
 	"github.com/aureole-cloud/aureole/core/compat"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/instancetype"
@@ -78,7 +78,7 @@ type Server struct {
 	replicas  *delivery.Replicator
 	networks  *network.Service
 	types     *instancetype.Catalogue
-	compute   *compute.Service
+	compute   *controlplane.Services
 	machines  machines
 	images    *systemObjects
 	s3        *s3api.Server

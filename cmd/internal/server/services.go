@@ -39,11 +39,11 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		r.Add(s.identity, err),
 		r.Add(s.newEC2(c)),
 		r.Add(cloudtrail.New(c, s.audit.management)),
-		r.Add(ebs.New(c, s.compute)),
+		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
 		r.Add(kms.New(c, s.keys)),
 		r.Add(organizations.New(c)),
-		r.Add(rbin.New(c, s.compute)),
-		r.Add(ssm.New(c, s.compute)),
+		r.Add(rbin.New(c, s.compute.RecycleBin)),
+		r.Add(ssm.New(c, s.compute.Images)),
 		r.Add(sts.New(c)),
 		r.Add(awsjson.NewFallback(c)),
 	)
@@ -55,7 +55,9 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store)
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
 	return ec2api.New(ec2api.Config{
-		Config: c, Tags: tags.NewService(s.store, s.networks, s.compute, pairs, templates), Network: s.networks,
-		Compute: s.compute, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
+		Config: c, Tags: tags.NewService(s.store, s.networks, s.compute.Instances, pairs, templates), Network: s.networks,
+
+		Compute: s.compute.Instances, Snapshots: s.compute.Snapshots, Images: s.compute.Images,
+		RecycleBin: s.compute.RecycleBin, Hosting: s.compute.Hosting, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
 	})
 }

@@ -7,7 +7,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/diskfile"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object"
@@ -20,7 +21,7 @@ type systemObjects struct {
 	objects *object.Service
 }
 
-var _ compute.Objects = (*systemObjects)(nil)
+var _ diskfile.Objects = (*systemObjects)(nil)
 
 const (
 	systemAccount = "000000000000"
@@ -73,17 +74,17 @@ const (
 	maxParts = 10_000
 )
 
-// Put implements compute.Objects.
+// Put implements diskfile.Objects.
 func (s *systemObjects) Put(ctx context.Context, key string, body io.Reader, size int64) error {
 	if size > minPart {
-		return s.upload(ctx, system(), compute.Location{Bucket: systemBucket, Key: key, Size: size}, body, nil)
+		return s.upload(ctx, system(), records.Location{Bucket: systemBucket, Key: key, Size: size}, body, nil)
 	}
 	_, err := s.objects.Put(ctx, system(), &object.PutInput{Bucket: systemBucket, Key: key, Body: body, Size: size})
 	return err
 }
 
 // upload writes an object in parts.
-func (s *systemObjects) upload(ctx context.Context, who iam.Principal, to compute.Location, body io.Reader, tagged []compute.Tag) (err error) {
+func (s *systemObjects) upload(ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag) (err error) {
 	bucket, key, size := to.Bucket, to.Key, to.Size
 	in := &object.CreateUploadInput{Bucket: bucket, Key: key}
 	for _, t := range tagged {
@@ -117,12 +118,12 @@ func (s *systemObjects) upload(ctx context.Context, who iam.Principal, to comput
 	return err
 }
 
-// Get implements compute.Objects and imagecache.Objects.
+// Get implements diskfile.Objects and imagecache.Objects.
 func (s *systemObjects) Get(ctx context.Context, key string) (io.ReadCloser, int64, error) {
 	return s.Open(ctx, system(), systemBucket, key)
 }
 
-// Open implements compute.Objects.
+// Open implements diskfile.Objects.
 func (s *systemObjects) Open(ctx context.Context, who iam.Principal, bucket, key string) (io.ReadCloser, int64, error) {
 	res, err := s.objects.Get(ctx, who, &object.GetInput{Bucket: bucket, Key: key})
 	if err != nil {
@@ -131,7 +132,7 @@ func (s *systemObjects) Open(ctx context.Context, who iam.Principal, bucket, key
 	return res.Body, res.Size, nil
 }
 
-// Delete implements compute.Objects.
+// Delete implements diskfile.Objects.
 func (s *systemObjects) Delete(ctx context.Context, key string) error {
 	_, err := s.objects.Delete(ctx, system(), &object.DeleteInput{Bucket: systemBucket, Key: key})
 	return err

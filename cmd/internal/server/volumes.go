@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/core/agent"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -43,5 +43,5 @@ func (b *backend) SetAccountMirror(ctx context.Context, id string, on bool) erro
 	if _, err := b.iam.Account(ctx, id); err != nil {
 		return err
 	}
-	return b.compute.ChangeSettings(ctx, id, func(all *compute.Settings) { all.Mirror = on })
+	return b.compute.Instances.ChangeSettings(ctx, id, func(all *records.Settings) { all.Mirror = on })
 }

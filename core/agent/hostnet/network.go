@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/hosting"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/netfw"
@@ -47,7 +47,7 @@ type Network struct {
 	cfg       Config
 	log       *slog.Logger
 	driver    Driver                    // nil if VMs have no network
-	locations *compute.Locations        // nil until FollowLocations, and if VMs have no network
+	locations *hosting.Locations        // nil until FollowLocations, and if VMs have no network
 	reached   atomic.Pointer[time.Time] // when the host lease was last renewed
 	life      context.Context           // for batches, which several callers wait for
 	batches   sync.WaitGroup
@@ -74,7 +74,7 @@ func New(life context.Context, driver Driver, cfg Config) *Network {
 // FollowLocations begins to track on which hosts the instances are. Call it before any instance joins the network.
 func (h *Network) FollowLocations(ctx context.Context, store kv.Store) (err error) {
 	if h.driver != nil {
-		h.locations, err = compute.FollowLocations(ctx, store, h.log)
+		h.locations, err = hosting.FollowLocations(ctx, store, h.log)
 	}
 	return err
 }

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 )
 
 // ErrUnusable means that a file of an image is missing, or differs from the one that was stored.
@@ -35,7 +35,7 @@ func newCache(dir string, objects Objects, share func(ctx context.Context, file 
 }
 
 // file returns the path of the local copy of a blob. It downloads the blob if there is no copy.
-func (c *cache) file(ctx context.Context, b compute.Blob) (string, error) {
+func (c *cache) file(ctx context.Context, b records.Blob) (string, error) {
 	if len(b.SHA256) != 2*sha256.Size || strings.Trim(b.SHA256, "0123456789abcdef") != "" {
 		return "", fmt.Errorf("%w: %s has no hash", ErrUnusable, b.Key)
 	}
@@ -66,7 +66,7 @@ func (c *cache) made(ctx context.Context, name string, write func(path string) e
 }
 
 // has reports whether there are local copies of all blobs. Blobs without a key are ignored.
-func (c *cache) has(blobs ...compute.Blob) bool {
+func (c *cache) has(blobs ...records.Blob) bool {
 	for _, b := range blobs {
 		if b.Key != "" && !hostfs.Exists(filepath.Join(c.dir, b.SHA256)) {
 			return false
@@ -75,7 +75,7 @@ func (c *cache) has(blobs ...compute.Blob) bool {
 	return true
 }
 
-func (c *cache) fetch(ctx context.Context, b compute.Blob, path string) (err error) {
+func (c *cache) fetch(ctx context.Context, b records.Blob, path string) (err error) {
 	body, size, err := c.objects.Get(ctx, b.Key)
 	if err != nil {
 		return fmt.Errorf("fetch %s: %w", b.Key, err)

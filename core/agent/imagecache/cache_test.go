@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 )
 
 type fakeObjects struct {
@@ -30,7 +30,7 @@ func (f *fakeObjects) Get(context.Context, string) (io.ReadCloser, int64, error)
 // An image is fetched once, however many ask; one that is not what it was is refused and not kept; what nobody needs goes.
 func TestCache(t *testing.T) {
 	sum := sha256.Sum256([]byte("image"))
-	blob := compute.Blob{Key: "k", Size: 5, SHA256: hex.EncodeToString(sum[:])}
+	blob := records.Blob{Key: "k", Size: 5, SHA256: hex.EncodeToString(sum[:])}
 	objects := &fakeObjects{body: "imagE"}
 	c := newCache(t.TempDir(), objects, func(_ context.Context, file string) error { return os.Chmod(file, 0o600) })
 	if _, err := c.file(t.Context(), blob); !errors.Is(err, ErrUnusable) {
@@ -39,7 +39,7 @@ func TestCache(t *testing.T) {
 	if left, err := os.ReadDir(c.dir); err != nil || len(left) != 0 {
 		t.Errorf("a changed image leaves %v", left)
 	}
-	if _, err := c.file(t.Context(), compute.Blob{Key: "k", SHA256: "../../etc/passwd"}); !errors.Is(err, ErrUnusable) {
+	if _, err := c.file(t.Context(), records.Blob{Key: "k", SHA256: "../../etc/passwd"}); !errors.Is(err, ErrUnusable) {
 		t.Errorf("a bad name: %v", err)
 	}
 	objects.body = "image"

@@ -5,7 +5,8 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -17,12 +18,12 @@ type ImageID string
 // Files is the part of the cache that the Controller changes. [Store] and [NoFiles] implement it.
 type Files interface {
 	// copySnapshot makes the host's copy of a snapshot, unless the copy exists.
-	copySnapshot(ctx context.Context, from *compute.Content) error
+	copySnapshot(ctx context.Context, from *records.Content) error
 	// listWarm returns the ids of the images that have files for a warm image, complete or not.
 	listWarm() ([]string, error)
 	// isWarm reports whether the warm image that img asks for is complete.
-	isWarm(img *compute.Image) bool
-	warm(ctx context.Context, img *compute.Image, root *compute.Volume) error
+	isWarm(img *records.Image) bool
+	warm(ctx context.Context, img *records.Image, root *records.Volume) error
 	// removeWarm removes the VM and the files of a warm image.
 	removeWarm(ctx context.Context, id string) error
 	// prune removes the cached files whose names are not in needed, and returns the names of the removed files.
@@ -32,20 +33,20 @@ type Files interface {
 // NoFiles is the cache of a host whose instances have no guests. It holds nothing.
 type NoFiles struct{}
 
-func (NoFiles) copySnapshot(context.Context, *compute.Content) error { return nil }
+func (NoFiles) copySnapshot(context.Context, *records.Content) error { return nil }
 func (NoFiles) listWarm() ([]string, error)                          { return nil, nil }
-func (NoFiles) isWarm(*compute.Image) bool                           { return false }
+func (NoFiles) isWarm(*records.Image) bool                           { return false }
 func (NoFiles) removeWarm(context.Context, string) error             { return nil }
 func (NoFiles) prune(map[string]bool) ([]string, error)              { return nil, nil }
 
-func (NoFiles) warm(context.Context, *compute.Image, *compute.Volume) error {
+func (NoFiles) warm(context.Context, *records.Image, *records.Volume) error {
 	return errs.New(errs.Invalid, "", "Test instances have no guests")
 }
 
 // Config holds what a Controller needs.
 type Config struct {
 	Host    string
-	Compute *compute.Service
+	Compute *controlplane.Services
 	Files   Files
 	// UserMessage returns what the owner of an image may be told about an error.
 	UserMessage func(error) string
@@ -98,7 +99,7 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 	for _, id := range present {
 		c.Enqueue(ImageID(id), urgent)
 	}
-	all, err := c.cfg.Compute.AllImages(ctx)
+	all, err := c.cfg.Compute.Images.AllImages(ctx)
 	for _, img := range all {
 		if img.FastLaunch != nil {
 			c.Enqueue(ImageID(img.ID), urgent)
@@ -110,7 +111,7 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 // reconcileWarm warms an image, or removes what was kept of it. Instances that run keep their mapping of a removed
 // file.
 func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
-	img, root, err := c.cfg.Compute.WarmImage(ctx, id)
+	img, root, err := c.cfg.Compute.Images.WarmImage(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -122,28 +123,28 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 			return err
 		} else if err != nil {
 			c.log.Warn("an image was not warmed", "image", id, "err", err)
-			return c.cfg.Compute.ImageWarmed(ctx, img, c.cfg.UserMessage(err)) // which causes another call
+			return c.cfg.Compute.Images.ImageWarmed(ctx, img, c.cfg.UserMessage(err)) // which causes another call
 		}
 	}
-	if img.FastLaunch.State == compute.FastEnabled {
+	if img.FastLaunch.State == records.FastEnabled {
 		return nil
 	}
-	return c.cfg.Compute.ImageWarmed(ctx, img, "")
+	return c.cfg.Compute.Images.ImageWarmed(ctx, img, "")
 }
 
 // reconcileFastRestores makes the copies of the snapshots with fast restore.
 func (c *Controller) reconcileFastRestores(ctx context.Context) error {
-	all, failed := c.cfg.Compute.FastRestores(ctx, "")
+	all, failed := c.cfg.Compute.Snapshots.FastRestores(ctx, "")
 	for _, f := range all {
 		if f.Host != c.cfg.Host {
 			continue
 		}
 		err := c.cfg.Files.copySnapshot(ctx, &f.From)
-		if compute.Problem(err) != "" {
+		if records.Problem(err) != "" {
 			c.log.Error("fast restore is disabled: the snapshot cannot be read", "snapshot", f.From.Snapshot, "err", err)
-			_, err = c.cfg.Compute.SetFastRestore(ctx, f.From.Account, f.From.Snapshot, f.Zone, false)
+			_, err = c.cfg.Compute.Snapshots.SetFastRestore(ctx, f.From.Account, f.From.Snapshot, f.Zone, false)
 		} else if err == nil && f.Enabled == 0 {
-			err = c.cfg.Compute.FastRestoreEnabled(ctx, *f)
+			err = c.cfg.Compute.Snapshots.FastRestoreEnabled(ctx, *f)
 		}
 		failed = errors.Join(failed, err)
 	}
@@ -152,7 +153,7 @@ func (c *Controller) reconcileFastRestores(ctx context.Context) error {
 
 // Prune removes the cached files that are needed neither by the given instances and volumes of this host, nor by an
 // image that can be launched, nor by a fast restore.
-func (c *Controller) Prune(ctx context.Context, instances []*compute.Instance, volumes map[string]*compute.Volume) error {
+func (c *Controller) Prune(ctx context.Context, instances []*records.Instance, volumes map[string]*records.Volume) error {
 	needed := map[string]bool{}
 	for _, i := range instances {
 		for _, b := range bootFiles(&i.Source) {
@@ -165,7 +166,7 @@ func (c *Controller) Prune(ctx context.Context, instances []*compute.Instance, v
 			needed[v.From.Snapshot] = true
 		}
 	}
-	all, err := c.cfg.Compute.AllImages(ctx)
+	all, err := c.cfg.Compute.Images.AllImages(ctx)
 	if err != nil {
 		return err
 	}
@@ -177,7 +178,7 @@ func (c *Controller) Prune(ctx context.Context, instances []*compute.Instance, v
 			needed[b.SHA256] = true
 		}
 	}
-	fast, err := c.cfg.Compute.FastRestores(ctx, "")
+	fast, err := c.cfg.Compute.Snapshots.FastRestores(ctx, "")
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
@@ -30,7 +31,7 @@ type Objects interface {
 type StoreConfig struct {
 	Dir        hostfs.Dir
 	Objects    Objects
-	Compute    *compute.Service
+	Compute    *controlplane.Services
 	Hypervisor hypervisor.Driver
 	Creator    *diskfile.Creator
 	// Discarded is called when a warm image has turned out to be unusable, and has to be made again.
@@ -74,15 +75,15 @@ func OpenStore(ctx context.Context, cfg StoreConfig) (*Store, error) {
 }
 
 // bootFiles returns the files that an instance boots from. The files that the image lacks have no key.
-func bootFiles(src *compute.Source) []compute.Blob {
-	return []compute.Blob{src.Disk, src.Kernel, src.Initrd}
+func bootFiles(src *records.Source) []records.Blob {
+	return []records.Blob{src.Disk, src.Kernel, src.Initrd}
 }
 
 // Has reports whether all the files of an image are cached.
-func (s *Store) Has(src *compute.Source) bool { return s.cache.has(bootFiles(src)...) }
+func (s *Store) Has(src *records.Source) bool { return s.cache.has(bootFiles(src)...) }
 
 // Fetch downloads the files of an image that are not cached.
-func (s *Store) Fetch(ctx context.Context, src *compute.Source) error {
+func (s *Store) Fetch(ctx context.Context, src *records.Source) error {
 	for _, b := range bootFiles(src) {
 		if b.Key == "" {
 			continue
@@ -95,7 +96,7 @@ func (s *Store) Fetch(ctx context.Context, src *compute.Source) error {
 }
 
 // SetBoot tells spec how to boot an image. It downloads the kernel and the initrd if they are not cached.
-func (s *Store) SetBoot(ctx context.Context, src *compute.Source, spec *hypervisor.Spec) (err error) {
+func (s *Store) SetBoot(ctx context.Context, src *records.Source, spec *hypervisor.Spec) (err error) {
 	if src.Kernel.Key != "" {
 		if spec.Boot.Kernel, err = s.cache.file(ctx, src.Kernel); err != nil {
 			return err
@@ -112,7 +113,7 @@ func (s *Store) SetBoot(ctx context.Context, src *compute.Source, spec *hypervis
 }
 
 // Backing returns the cached file that a volume shares with others, or nil. It makes the file if it is missing.
-func (s *Store) Backing(ctx context.Context, v *compute.Volume) (*hypervisor.Backing, error) {
+func (s *Store) Backing(ctx context.Context, v *records.Volume) (*hypervisor.Backing, error) {
 	switch {
 	case v.Overlay:
 		path, err := s.copyOf(ctx, &v.From)
@@ -132,13 +133,13 @@ func (s *Store) Backing(ctx context.Context, v *compute.Volume) (*hypervisor.Bac
 }
 
 // copyOf returns the path of the host's copy of an unencrypted snapshot. It makes the copy if there is none.
-func (s *Store) copyOf(ctx context.Context, c *compute.Content) (string, error) {
+func (s *Store) copyOf(ctx context.Context, c *records.Content) (string, error) {
 	return s.cache.made(ctx, c.Snapshot, func(path string) error {
 		return s.cfg.Creator.Create(ctx, &hypervisor.Disk{Path: path, Format: hypervisor.QCOW2}, c.SizeGiB, c)
 	})
 }
 
-func (s *Store) copySnapshot(ctx context.Context, from *compute.Content) error {
+func (s *Store) copySnapshot(ctx context.Context, from *records.Content) error {
 	_, err := s.copyOf(ctx, from)
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -39,7 +40,7 @@ const pollEvery = 500 * time.Millisecond
 
 var errNotWaiting = errs.New(errs.Invalid, "", "The guest did not write %q to its console within %v", warmLine, warmLimit)
 
-func (s *Store) warmDirOf(img *compute.Image) string {
+func (s *Store) warmDirOf(img *records.Image) string {
 	return filepath.Join(s.cfg.Dir.Warm(), img.ID, strconv.FormatInt(img.FastLaunch.Asked, 10))
 }
 
@@ -53,7 +54,7 @@ func (s *Store) listWarm() (images []string, err error) {
 	return images, err
 }
 
-func (s *Store) isWarm(img *compute.Image) bool {
+func (s *Store) isWarm(img *records.Image) bool {
 	return hostfs.Exists(filepath.Join(s.warmDirOf(img), warmState))
 }
 
@@ -63,7 +64,7 @@ func (s *Store) removeWarm(ctx context.Context, id string) error {
 }
 
 // warm boots an image without a network and saves the VM, which has the name of the image.
-func (s *Store) warm(ctx context.Context, img *compute.Image, root *compute.Volume) error {
+func (s *Store) warm(ctx context.Context, img *records.Image, root *records.Volume) error {
 	if err := s.warming.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -91,9 +92,9 @@ func (s *Store) warm(ctx context.Context, img *compute.Image, root *compute.Volu
 	return hostfs.RenameDurably(path+hostfs.Partial, path)
 }
 
-func (s *Store) makeWarmFiles(ctx context.Context, img *compute.Image, root *compute.Volume) (*hypervisor.Spec, error) {
+func (s *Store) makeWarmFiles(ctx context.Context, img *records.Image, root *records.Volume) (*hypervisor.Spec, error) {
 	f, dir := img.FastLaunch, s.warmDirOf(img)
-	spec := vm.NewSpec(&compute.Instance{ID: img.ID, Type: f.Type, VCPUs: f.VCPUs, MemoryMiB: f.MemoryMiB, Architecture: img.Architecture})
+	spec := vm.NewSpec(&records.Instance{ID: img.ID, Type: f.Type, VCPUs: f.VCPUs, MemoryMiB: f.MemoryMiB, Architecture: img.Architecture})
 	spec.Identity.Asset, spec.MemoryFile, spec.ConsoleLog = warmAsset, filepath.Join(dir, warmMemory), filepath.Join(dir, "console.log")
 	backing, err := s.Backing(ctx, root)
 	if err != nil {
@@ -105,13 +106,13 @@ func (s *Store) makeWarmFiles(ctx context.Context, img *compute.Image, root *com
 }
 
 // awaitWarm waits until the guest says that it may be saved.
-func (s *Store) awaitWarm(ctx context.Context, img *compute.Image, console string) error {
+func (s *Store) awaitWarm(ctx context.Context, img *records.Image, console string) error {
 	for end := time.Now().Add(warmLimit); time.Now().Before(end) && controller.Sleep(ctx, pollEvery); {
 		output, err := hypervisor.TailConsole(console, compute.MaxConsole)
 		if err != nil || bytes.Contains(output, []byte(warmLine)) {
 			return err
 		}
-		if now, _, err := s.cfg.Compute.WarmImage(ctx, img.ID); err == nil && (now == nil || now.FastLaunch.Asked != img.FastLaunch.Asked) {
+		if now, _, err := s.cfg.Compute.Images.WarmImage(ctx, img.ID); err == nil && (now == nil || now.FastLaunch.Asked != img.FastLaunch.Asked) {
 			return errors.New("the request was withdrawn")
 		}
 	}
@@ -120,14 +121,14 @@ func (s *Store) awaitWarm(ctx context.Context, img *compute.Image, console strin
 
 // CopyWarmDisk copies the disk of a warm image to pathOf the root volume of an instance that has never run. It returns
 // the directory of the warm image, or "" if no warm image fits the instance. The caller holds the root volume's lock.
-func (s *Store) CopyWarmDisk(ctx context.Context, i *compute.Instance, pathOf func(*compute.Volume) string) (string, error) {
-	img, root, err := s.cfg.Compute.WarmImage(ctx, i.Image)
+func (s *Store) CopyWarmDisk(ctx context.Context, i *records.Instance, pathOf func(*records.Volume) string) (string, error) {
+	img, root, err := s.cfg.Compute.Images.WarmImage(ctx, i.Image)
 	if err != nil || img == nil || img.FastLaunch.VCPUs != i.VCPUs || img.FastLaunch.MemoryMiB != i.MemoryMiB {
 		return "", err
 	}
 	dir := s.warmDirOf(img)
-	v, err := s.cfg.Compute.Volume(ctx, i.Account, i.Disks[0].Volume)
-	if err != nil || v.Key.Encrypted() || v.Mirrored || v.Turn > 0 || v.SizeGiB != root.SizeGiB || v.Layer > 0 || !hostfs.Exists(filepath.Join(dir, warmState)) {
+	v, err := s.cfg.Compute.Hosting.Volume(ctx, i.Account, i.Disks[0].Volume)
+	if err != nil || v.Key.Encrypted() || v.Mirrored || v.PlacementEpoch > 0 || v.SizeGiB != root.SizeGiB || v.Layer > 0 || !hostfs.Exists(filepath.Join(dir, warmState)) {
 		return "", err
 	}
 	if err := s.verifyWarm(ctx, i.Image, dir); ctx.Err() != nil {

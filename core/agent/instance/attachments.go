@@ -6,25 +6,25 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/core/agent/volume"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-func volumesOf(i *compute.Instance) (all []string) {
+func volumesOf(i *records.Instance) (all []string) {
 	for _, d := range i.Disks {
 		all = append(all, d.Volume)
 	}
 	return all
 }
 
-func hasDiskWork(i *compute.Instance) bool {
-	return slices.ContainsFunc(i.Disks, func(d compute.Disk) bool { return d.State != "" })
+func hasDiskWork(i *records.Instance) bool {
+	return slices.ContainsFunc(i.Disks, func(d records.Disk) bool { return d.State != "" })
 }
 
 // changeDisks attaches and detaches the volumes of an instance. running says whether its VM is on.
-func (c *Controller) changeDisks(ctx context.Context, i *compute.Instance, running bool) (err error) {
+func (c *Controller) changeDisks(ctx context.Context, i *records.Instance, running bool) (err error) {
 	for _, d := range i.Disks {
-		if d.State == compute.Attaching {
+		if d.State == records.Attaching {
 			err = errors.Join(err, c.attach(ctx, i, d, running))
 		}
 	}
@@ -36,24 +36,24 @@ func (c *Controller) changeDisks(ctx context.Context, i *compute.Instance, runni
 	return err
 }
 
-func (c *Controller) attach(ctx context.Context, i *compute.Instance, d compute.Disk, running bool) error {
+func (c *Controller) attach(ctx context.Context, i *records.Instance, d records.Disk, running bool) error {
 	if !running {
-		return c.cfg.Compute.ReportAttachment(ctx, i.Account, i.ID, d, true)
+		return c.cfg.Compute.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, true)
 	}
 	err := c.cfg.Files.plugDisk(ctx, i, d)
 	if errors.Is(err, volume.ErrElsewhere) { // its arrival causes another call
 		return nil
 	}
-	if compute.Problem(err) != "" || errors.Is(err, hypervisor.ErrNoCapacity) {
+	if records.Problem(err) != "" || errors.Is(err, hypervisor.ErrNoCapacity) {
 		c.log.Error("a volume cannot be attached", "volume", d.Volume, "instance", i.ID, "err", err)
 	} else if err != nil {
 		return err
 	}
-	return c.cfg.Compute.ReportAttachment(ctx, i.Account, i.ID, d, err == nil)
+	return c.cfg.Compute.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err == nil)
 }
 
-func (c *Controller) detach(ctx context.Context, i *compute.Instance, d compute.Disk, running bool) error {
-	other := func(now *compute.Instance) bool { return now.Desired != i.Desired }
+func (c *Controller) detach(ctx context.Context, i *records.Instance, d records.Disk, running bool) error {
+	other := func(now *records.Instance) bool { return now.Desired != i.Desired }
 	interrupted, err := c.waitFor(ctx, i, other, func(ctx context.Context) error {
 		release, err := c.cfg.Volumes.Lock(ctx, d.Volume)
 		if err != nil {
@@ -70,8 +70,8 @@ func (c *Controller) detach(ctx context.Context, i *compute.Instance, d compute.
 	switch {
 	case interrupted:
 		return nil
-	case err == nil, errors.Is(err, context.DeadlineExceeded) && d.State != compute.Busy:
-		return c.cfg.Compute.ReportAttachment(ctx, i.Account, i.ID, d, err != nil)
+	case err == nil, errors.Is(err, context.DeadlineExceeded) && d.State != records.Busy:
+		return c.cfg.Compute.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err != nil)
 	}
 	return err
 }

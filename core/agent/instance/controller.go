@@ -14,6 +14,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -38,24 +40,24 @@ type Volumes interface {
 	Lock(ctx context.Context, volumes ...string) (release func(), err error)
 	Create(ctx context.Context, account, id string) error
 	Remove(ctx context.Context, id string) error
-	AwaitsShutdown(ctx context.Context, i *compute.Instance) (bool, error)
-	FreezeWhileOff(ctx context.Context, i *compute.Instance) error
+	AwaitsShutdown(ctx context.Context, i *records.Instance) (bool, error)
+	FreezeWhileOff(ctx context.Context, i *records.Instance) error
 	CheckIdle(ctx context.Context, account, id string) error
-	PrepareMigration(ctx context.Context, account, id string) (*compute.Volume, error)
-	SyncMirror(ctx context.Context, v *compute.Volume) error
-	SendFinal(ctx context.Context, volumes []*compute.Volume, sent []string) error
+	PrepareMigration(ctx context.Context, account, id string) (*records.Volume, error)
+	SyncMirror(ctx context.Context, v *records.Volume) error
+	SendFinal(ctx context.Context, volumes []*records.Volume, sent []string) error
 }
 
 // Fence stops the guests that another host may take over when the host lease ends.
 type Fence interface {
 	// EnsureFenced puts the emulator of an instance behind the fence if the instance needs that, and then records it.
-	EnsureFenced(ctx context.Context, i *compute.Instance) error
+	EnsureFenced(ctx context.Context, i *records.Instance) error
 }
 
 // Config holds what a Controller needs.
 type Config struct {
 	Host       string
-	Compute    *compute.Service
+	Compute    *controlplane.Services
 	Hypervisor hypervisor.Driver
 	Network    Network
 	Volumes    Volumes
@@ -108,16 +110,16 @@ func (c *Controller) Run(ctx context.Context) {
 // finishBoot stores the boot ID once the instances run again. If the agent ends before that, the next agent goes on
 // starting the instances instead of reporting them as crashed.
 func (c *Controller) finishBoot(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-	bound, err := c.cfg.Compute.Bound(ctx, c.cfg.Host)
+	bound, err := c.cfg.Compute.Hosting.InstancesOn(ctx, c.cfg.Host)
 	if err != nil {
 		return controller.Result{}, err
 	}
 	for _, i := range bound {
-		if m, _ := c.vmOf(ctx, i.ID); i.State == compute.Running && (m == nil || m.State != hypervisor.StateRunning) {
+		if m, _ := c.vmOf(ctx, i.ID); i.State == records.Running && (m == nil || m.State != hypervisor.StateRunning) {
 			return controller.Result{AgainAfter: time.Second}, nil
 		}
 	}
-	if err := c.cfg.Compute.HostBooted(ctx, c.cfg.Host, c.cfg.BootID); err != nil {
+	if err := c.cfg.Compute.Hosting.HostBooted(ctx, c.cfg.Host, c.cfg.BootID); err != nil {
 		return controller.Result{}, err
 	}
 	c.rebooted.Store(false)
@@ -144,8 +146,8 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) (otherVMs []st
 }
 
 // list returns the instances that are bound to this host, and the states of the host's VMs by name.
-func (c *Controller) list(ctx context.Context) ([]*compute.Instance, map[string]hypervisor.State, error) {
-	bound, err := c.cfg.Compute.Bound(ctx, c.cfg.Host)
+func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]hypervisor.State, error) {
+	bound, err := c.cfg.Compute.Hosting.InstancesOn(ctx, c.cfg.Host)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list the instances of the host: %w", err)
 	}
@@ -162,8 +164,8 @@ func (c *Controller) list(ctx context.Context) ([]*compute.Instance, map[string]
 
 // isAsDesired reports whether there is nothing to do for an instance. A closer look at each instance would find no
 // more: later changes are reported by the watches of the store and of the hypervisor.
-func isAsDesired(i *compute.Instance, m hypervisor.State) bool {
-	return i.State == compute.Running && i.Desired == compute.Running && i.Reboots == i.Rebooted && m == hypervisor.StateRunning &&
+func isAsDesired(i *records.Instance, m hypervisor.State) bool {
+	return i.State == records.Running && i.Desired == records.Running && i.Reboots == i.Rebooted && m == hypervisor.StateRunning &&
 		i.Imaging == "" && i.MoveTo == "" && !hasDiskWork(i)
 }
 
@@ -176,7 +178,7 @@ func (c *Controller) Adopt(ctx context.Context) error {
 	}
 	var connected []string
 	for _, i := range bound {
-		if state, ok := states[i.ID]; ok && state.On() || i.Desired == compute.Running {
+		if state, ok := states[i.ID]; ok && state.On() || i.Desired == records.Running {
 			connected = append(connected, i.ID)
 		}
 	}
@@ -189,17 +191,17 @@ func (c *Controller) Adopt(ctx context.Context) error {
 
 // Sweep has the directories removed that belong to no instance, and removes the saved consoles of instances that are no
 // longer visible. It returns the instances that are bound to this host.
-func (c *Controller) Sweep(ctx context.Context) ([]*compute.Instance, error) {
+func (c *Controller) Sweep(ctx context.Context) ([]*records.Instance, error) {
 	// The files are listed before the records, so that the file of a new instance is not taken for an unused one.
 	directories, consoles, err := c.cfg.Files.list()
 	if err != nil {
 		return nil, err
 	}
-	bound, err := c.cfg.Compute.Bound(ctx, c.cfg.Host)
+	bound, err := c.cfg.Compute.Hosting.InstancesOn(ctx, c.cfg.Host)
 	if err != nil {
 		return nil, err
 	}
-	visible, err := c.cfg.Compute.VisibleTerminated(ctx) // after Bound, so that a terminating instance is in one of the two
+	visible, err := c.cfg.Compute.Hosting.VisibleTerminated(ctx) // after Bound, so that a terminating instance is in one of the two
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
@@ -12,11 +13,11 @@ import (
 // their VMs. [Store] and [NoFiles] implement it.
 type Files interface {
 	// hasImage reports whether the files of an image are cached, and fetchImage downloads those that are not.
-	hasImage(src *compute.Source) bool
-	fetchImage(ctx context.Context, src *compute.Source) error
+	hasImage(src *records.Source) bool
+	fetchImage(ctx context.Context, src *records.Source) error
 	// prepare makes the directory and the disks of an instance, and adds them to spec. It returns the directory of the
 	// warm image to start from, or "". The caller holds the locks of the volumes.
-	prepare(ctx context.Context, i *compute.Instance, spec *hypervisor.Spec) (warm string, err error)
+	prepare(ctx context.Context, i *records.Instance, spec *hypervisor.Spec) (warm string, err error)
 	// list returns the instances that have a directory, and those that have a saved console.
 	list() (directories, consoles []string, err error)
 	// remove removes the directory of an instance.
@@ -24,8 +25,8 @@ type Files interface {
 
 	// plugDisk gives a running VM a volume, and unplugDisk takes one away. The caller of unplugDisk holds the volume's
 	// lock.
-	plugDisk(ctx context.Context, i *compute.Instance, d compute.Disk) error
-	unplugDisk(ctx context.Context, instance string, d compute.Disk) error
+	plugDisk(ctx context.Context, i *records.Instance, d records.Disk) error
+	unplugDisk(ctx context.Context, instance string, d records.Disk) error
 	// holdsVolume reports whether a volume is in its instance's directory, where older versions kept it. keepVolume
 	// moves the volume out of there.
 	holdsVolume(instance, volume string) bool
@@ -33,15 +34,15 @@ type Files interface {
 	// forgetKeys makes the hypervisor forget the keys of volumes that no VM has open.
 	forgetKeys(ctx context.Context, account string, volumes ...string) error
 	// releaseVolumes deletes or keeps the files of a terminating instance's volumes. The VM must be off.
-	releaseVolumes(ctx context.Context, i *compute.Instance) error
+	releaseVolumes(ctx context.Context, i *records.Instance) error
 
 	// saveMemory saves the memory of an instance and turns its VM off.
-	saveMemory(ctx context.Context, i *compute.Instance) error
+	saveMemory(ctx context.Context, i *records.Instance) error
 	// hasMemory reports whether a hibernating instance has all of its memory saved.
 	hasMemory(id string) bool
 	dropMemory(id string) error
 	// restore starts a VM, paused, from saved memory or from a warm image. It returns false if the guest has to boot.
-	restore(ctx context.Context, i *compute.Instance, spec *hypervisor.Spec, warm string) (bool, error)
+	restore(ctx context.Context, i *records.Instance, spec *hypervisor.Spec, warm string) (bool, error)
 	// partlyRestored reports whether a restore was interrupted.
 	partlyRestored(id string) bool
 
@@ -52,8 +53,8 @@ type Files interface {
 	// migratesLive reports whether sendVM is possible.
 	migratesLive() bool
 	// sendVM and sendDirectory transfer a running VM and an instance's directory to the target of a migration.
-	sendVM(ctx context.Context, i *compute.Instance, unmirrored []*compute.Volume) error
-	sendDirectory(ctx context.Context, i *compute.Instance) error
+	sendVM(ctx context.Context, i *records.Instance, unmirrored []*records.Volume) error
+	sendDirectory(ctx context.Context, i *records.Instance) error
 	// dropMigrated removes a VM that was an end of a migration, and reports whether there was one.
 	dropMigrated(ctx context.Context, id string) (bool, error)
 }
@@ -62,23 +63,23 @@ type Files interface {
 // memory that could be saved or migrated.
 type NoFiles struct{ Hypervisor hypervisor.Driver }
 
-func (NoFiles) hasImage(*compute.Source) bool                     { return true }
-func (NoFiles) fetchImage(context.Context, *compute.Source) error { return nil }
+func (NoFiles) hasImage(*records.Source) bool                     { return true }
+func (NoFiles) fetchImage(context.Context, *records.Source) error { return nil }
 func (NoFiles) list() (directories, consoles []string, err error) { return nil, nil, nil }
 func (NoFiles) remove(string) error                               { return nil }
 
-func (NoFiles) prepare(context.Context, *compute.Instance, *hypervisor.Spec) (string, error) {
+func (NoFiles) prepare(context.Context, *records.Instance, *hypervisor.Spec) (string, error) {
 	return "", nil
 }
 
-func (NoFiles) plugDisk(context.Context, *compute.Instance, compute.Disk) error { return nil }
-func (NoFiles) unplugDisk(context.Context, string, compute.Disk) error          { return nil }
+func (NoFiles) plugDisk(context.Context, *records.Instance, records.Disk) error { return nil }
+func (NoFiles) unplugDisk(context.Context, string, records.Disk) error          { return nil }
 func (NoFiles) holdsVolume(_, _ string) bool                                    { return false }
 func (NoFiles) keepVolume(_, _ string) error                                    { return nil }
 func (NoFiles) forgetKeys(context.Context, string, ...string) error             { return nil }
-func (NoFiles) releaseVolumes(context.Context, *compute.Instance) error         { return nil }
+func (NoFiles) releaseVolumes(context.Context, *records.Instance) error         { return nil }
 
-func (n NoFiles) saveMemory(ctx context.Context, i *compute.Instance) error {
+func (n NoFiles) saveMemory(ctx context.Context, i *records.Instance) error {
 	return n.Hypervisor.Destroy(ctx, i.ID)
 }
 
@@ -86,7 +87,7 @@ func (NoFiles) hasMemory(string) bool      { return true }
 func (NoFiles) dropMemory(string) error    { return nil }
 func (NoFiles) partlyRestored(string) bool { return false }
 
-func (NoFiles) restore(context.Context, *compute.Instance, *hypervisor.Spec, string) (bool, error) {
+func (NoFiles) restore(context.Context, *records.Instance, *hypervisor.Spec, string) (bool, error) {
 	return false, nil
 }
 
@@ -95,9 +96,9 @@ func (NoFiles) saveConsole(string) error                     { return nil }
 func (NoFiles) removeSavedConsole(string) error              { return nil }
 
 func (NoFiles) migratesLive() bool                                     { return false }
-func (NoFiles) sendDirectory(context.Context, *compute.Instance) error { return nil }
+func (NoFiles) sendDirectory(context.Context, *records.Instance) error { return nil }
 func (NoFiles) dropMigrated(context.Context, string) (bool, error)     { return false, nil }
 
-func (NoFiles) sendVM(context.Context, *compute.Instance, []*compute.Volume) error {
+func (NoFiles) sendVM(context.Context, *records.Instance, []*records.Volume) error {
 	return errors.ErrUnsupported
 }

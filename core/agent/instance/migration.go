@@ -9,7 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -57,24 +57,24 @@ const (
 )
 
 // migrate brings an instance of this host to i.MoveTo.
-func (c *Controller) migrate(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
 	for _, id := range volumesOf(i) {
 		defer c.cfg.Volumes.Enqueue(volume.ID(id), false) // their mirrors may no longer be needed
 	}
 	switch {
-	case on(m) && (!c.cfg.Files.migratesLive() || i.State != compute.Running):
-		return c.cfg.Compute.FailMove(ctx, i, "the hypervisor cannot migrate it")
+	case on(m) && (!c.cfg.Files.migratesLive() || i.State != records.Running):
+		return c.cfg.Compute.Hosting.FailMove(ctx, i, "the hypervisor cannot migrate it")
 	case on(m) && m.State == hypervisor.StatePaused: // perhaps by a migration that was cut off
 		_, err := c.takeBack(ctx, i)
 		return errors.Join(err, pause(ctx, pollEvery))
-	case i.State == compute.Running && (!on(m) || m.State != hypervisor.StateRunning):
+	case i.State == records.Running && (!on(m) || m.State != hypervisor.StateRunning):
 		return c.checkRunning(ctx, i, m)
 	case hasDiskWork(i):
 		return c.changeDisks(ctx, i, on(m))
 	}
 	for try := 1; ; try++ {
 		seen := i
-		interrupted, failed := c.waitFor(ctx, seen, func(now *compute.Instance) bool { return !sameMigration(seen, now) },
+		interrupted, failed := c.waitFor(ctx, seen, func(now *records.Instance) bool { return !sameMigration(seen, now) },
 			func(ctx context.Context) error { return c.tryMigration(ctx, seen) })
 		if errors.Is(failed, volume.ErrBusy) {
 			c.queue.Add(ID(i.ID))
@@ -89,12 +89,12 @@ func (c *Controller) migrate(ctx context.Context, i *compute.Instance, m *hyperv
 			return err
 		}
 		if try == migrationTries {
-			return c.cfg.Compute.FailMove(ctx, i, fmt.Sprintf("%.300s", failed))
+			return c.cfg.Compute.Hosting.FailMove(ctx, i, fmt.Sprintf("%.300s", failed))
 		}
 	}
 }
 
-func sameMigration(a, b *compute.Instance) bool {
+func sameMigration(a, b *records.Instance) bool {
 	return a.MoveTo == b.MoveTo && a.Boot == b.Boot && a.State == b.State && a.Hibernated == b.Hibernated && slices.Equal(a.Disks, b.Disks)
 }
 
@@ -107,19 +107,19 @@ func pause(ctx context.Context, d time.Duration) error {
 }
 
 // takeBack ends the current attempt. It returns nil if the instance has left. Only otherwise does it resume the guest.
-func (c *Controller) takeBack(ctx context.Context, seen *compute.Instance) (*compute.Instance, error) {
-	if err := c.cfg.Compute.RetryMove(ctx, seen); err != nil {
+func (c *Controller) takeBack(ctx context.Context, seen *records.Instance) (*records.Instance, error) {
+	if err := c.cfg.Compute.Hosting.RetryMove(ctx, seen); err != nil {
 		return nil, err
 	}
-	i, err := c.cfg.Compute.Get(ctx, c.cfg.Host, seen.ID)
-	if err != nil || i == nil || seen.State != compute.Running || i.Boot != seen.Boot {
+	i, err := c.cfg.Compute.Hosting.Get(ctx, c.cfg.Host, seen.ID)
+	if err != nil || i == nil || seen.State != records.Running || i.Boot != seen.Boot {
 		return i, err
 	}
 	return i, c.resume(ctx, i)
 }
 
 // tryMigration copies the volumes of an instance, and its memory if it runs, and hands it over.
-func (c *Controller) tryMigration(ctx context.Context, i *compute.Instance) error {
+func (c *Controller) tryMigration(ctx context.Context, i *records.Instance) error {
 	for _, id := range volumesOf(i) { // no snapshot begins during a migration
 		if err := c.cfg.Volumes.CheckIdle(ctx, i.Account, id); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (c *Controller) tryMigration(ctx context.Context, i *compute.Instance) erro
 		return err
 	}
 	defer release()
-	var unmirrored []*compute.Volume // those without a mirror
+	var unmirrored []*records.Volume // those without a mirror
 	for _, id := range volumesOf(i) {
 		v, err := c.prepareVolume(ctx, i, id)
 		if err != nil {
@@ -140,7 +140,7 @@ func (c *Controller) tryMigration(ctx context.Context, i *compute.Instance) erro
 			unmirrored = append(unmirrored, v)
 		}
 	}
-	if i.State == compute.Running {
+	if i.State == records.Running {
 		err = c.cfg.Files.sendVM(ctx, i, unmirrored)
 	} else {
 		err = c.cfg.Volumes.SendFinal(ctx, unmirrored, nil)
@@ -151,12 +151,12 @@ func (c *Controller) tryMigration(ctx context.Context, i *compute.Instance) erro
 	if err != nil {
 		return err
 	}
-	return c.cfg.Compute.FinishMove(ctx, i)
+	return c.cfg.Compute.Hosting.FinishMove(ctx, i)
 }
 
 // prepareVolume makes the target of a migration the mirror host of a volume, and brings its mirror there.
-func (c *Controller) prepareVolume(ctx context.Context, i *compute.Instance, id string) (*compute.Volume, error) {
-	if i.State != compute.Running {
+func (c *Controller) prepareVolume(ctx context.Context, i *records.Instance, id string) (*records.Volume, error) {
+	if i.State != records.Running {
 		if err := c.cfg.Files.keepVolume(i.ID, id); err != nil {
 			return nil, err
 		}
@@ -164,9 +164,9 @@ func (c *Controller) prepareVolume(ctx context.Context, i *compute.Instance, id 
 	v, err := c.cfg.Volumes.PrepareMigration(ctx, i.Account, id)
 	switch {
 	case err != nil:
-	case v.Second != i.MoveTo:
+	case v.MirrorHost != i.MoveTo:
 		err = fmt.Errorf("the volume %s cannot leave its host", id)
-	case i.State == compute.Running && (v.MultiAttach || c.cfg.Files.holdsVolume(i.ID, id)):
+	case i.State == records.Running && (v.MultiAttach || c.cfg.Files.holdsVolume(i.ID, id)):
 		err = fmt.Errorf("the volume %s cannot move while it is in use", id)
 	case v.Mirrored:
 		err = c.cfg.Volumes.SyncMirror(ctx, v)
@@ -176,8 +176,8 @@ func (c *Controller) prepareVolume(ctx context.Context, i *compute.Instance, id 
 
 // receive handles an instance that migrates to this host. Its host does the work; a VM from a failed migration is
 // removed.
-func (c *Controller) receive(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
-	if m == nil || i.State == compute.Running {
+func (c *Controller) receive(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+	if m == nil || i.State == records.Running {
 		return nil
 	}
 	return errors.Join(vm.Remove(ctx, c.cfg.Hypervisor, i.ID), c.cfg.Network.Unplug(ctx, i.ID)) // its directory may have arrived

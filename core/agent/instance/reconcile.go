@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -55,9 +55,9 @@ func (c *Controller) reconcileAndReport(ctx context.Context, key ID) (controller
 	if err == nil || ctx.Err() != nil || !hostfs.IsInstanceID(id) {
 		return controller.Result{}, err
 	}
-	i, reportErr := c.cfg.Compute.Get(ctx, c.cfg.Host, id)
-	if reportErr == nil && i != nil && i.State == compute.Pending {
-		reportErr = c.cfg.Compute.Delay(ctx, i.Account, id, i.Boot, UserMessage(err)+"; it is tried again")
+	i, reportErr := c.cfg.Compute.Hosting.Get(ctx, c.cfg.Host, id)
+	if reportErr == nil && i != nil && i.State == records.Pending {
+		reportErr = c.cfg.Compute.Hosting.Delay(ctx, i.Account, id, i.Boot, UserMessage(err)+"; it is tried again")
 	}
 	return controller.Result{}, errors.Join(err, reportErr)
 }
@@ -65,7 +65,7 @@ func (c *Controller) reconcileAndReport(ctx context.Context, key ID) (controller
 // reconcile compares the desired with the actual state of an instance and makes the next change. It is called
 // again after every change of either state.
 func (c *Controller) reconcile(ctx context.Context, id string) error {
-	i, err := c.cfg.Compute.Assigned(ctx, c.cfg.Host, id)
+	i, err := c.cfg.Compute.Hosting.Assigned(ctx, c.cfg.Host, id)
 	if err != nil {
 		return err
 	}
@@ -73,7 +73,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if i != nil && i.Host == c.cfg.Host && i.Fenced && !i.Force && i.State != compute.Stopped && on(m) && m.State == hypervisor.StatePaused {
+	if i != nil && i.Host == c.cfg.Host && i.Fenced && !i.Force && i.State != records.Stopped && on(m) && m.State == hypervisor.StatePaused {
 		if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil { // it may have just arrived, and the driver resumes a guest to shut it down
 			return err
 		}
@@ -83,17 +83,17 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 		return c.clear(ctx, id, m)
 	case i.Host != c.cfg.Host:
 		return c.receive(ctx, i, m)
-	case i.Desired == compute.Terminated:
+	case i.Desired == records.Terminated:
 		return c.terminate(ctx, i, m)
-	case i.MoveTo != "" && i.State != compute.Stopping:
+	case i.MoveTo != "" && i.State != records.Stopping:
 		return c.migrate(ctx, i, m)
 	case i.Imaging != "":
 		return c.restartForImage(ctx, i, m)
 	case hasDiskWork(i) && !on(m):
 		return c.changeDisks(ctx, i, false)
-	case i.Desired == compute.Stopped:
+	case i.Desired == records.Stopped:
 		return c.stop(ctx, i, m)
-	case i.State == compute.Pending:
+	case i.State == records.Pending:
 		return c.start(ctx, i, m)
 	default:
 		return c.checkRunning(ctx, i, m)
@@ -115,7 +115,7 @@ func (c *Controller) vmOf(ctx context.Context, id string) (*hypervisor.Machine, 
 func on(m *hypervisor.Machine) bool { return m != nil && m.State.On() }
 
 // checkRunning handles an instance that should be running and was reported so.
-func (c *Controller) checkRunning(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
 	if !on(m) || m.State == hypervisor.StateCrashed {
 		return c.reportStopped(ctx, i, m)
 	}
@@ -140,10 +140,10 @@ func (c *Controller) checkRunning(ctx context.Context, i *compute.Instance, m *h
 // reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is
 // left of the VM is removed by a later call of reconcile, once the store says that the instance is to be stopped or
 // terminated.
-func (c *Controller) reportStopped(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
-	s := compute.Observation{Seen: compute.SeenDestroyed}
+func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+	s := records.Observation{Kind: records.ObservedDestroyed}
 	reason := hypervisor.ReasonDestroyed
-	restart := c.rebooted.Load() && i.State == compute.Running && !i.NoRecovery
+	restart := c.rebooted.Load() && i.State == records.Running && !i.NoRecovery
 	if c.rebooted.Load() && i.NoRecovery {
 		s.Text = "The host was restarted, and automatic recovery is disabled"
 	}
@@ -158,18 +158,18 @@ func (c *Controller) reportStopped(ctx context.Context, i *compute.Instance, m *
 	}
 	switch reason {
 	case hypervisor.ReasonGuest:
-		s.Seen = compute.SeenShutdown
+		s.Kind = records.ObservedShutdown
 	case hypervisor.ReasonCrashed:
-		s.Seen = compute.SeenCrashed
+		s.Kind = records.ObservedCrashed
 	case hypervisor.ReasonFailed:
-		s.Seen, s.Text = compute.SeenFailed, "The emulator did not come up"
+		s.Kind, s.Text = records.ObservedFailed, "The emulator did not come up"
 	case hypervisor.ReasonNone, hypervisor.ReasonLost:
 		if restart {
 			c.log.Info("starting an instance again after the host was restarted", "instance", i.ID)
 			return c.start(ctx, i, m)
 		}
 		if m != nil { // it ended while the agent did not watch, so nothing shows that it was destroyed on purpose
-			s.Seen, s.Text = compute.SeenCrashed, "The host lost the virtual machine"
+			s.Kind, s.Text = records.ObservedCrashed, "The host lost the virtual machine"
 		}
 	}
 	if m == nil && restart {
@@ -180,7 +180,7 @@ func (c *Controller) reportStopped(ctx context.Context, i *compute.Instance, m *
 }
 
 // resume lets the guest of an instance run.
-func (c *Controller) resume(ctx context.Context, i *compute.Instance) error {
+func (c *Controller) resume(ctx context.Context, i *records.Instance) error {
 	if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil {
 		return err
 	}
@@ -189,7 +189,7 @@ func (c *Controller) resume(ctx context.Context, i *compute.Instance) error {
 
 // restartForImage shuts a guest down, freezes its volumes and starts it again. The instance stays running all the
 // while.
-func (c *Controller) restartForImage(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+func (c *Controller) restartForImage(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
 	waits, err := c.cfg.Volumes.AwaitsShutdown(ctx, i)
 	if err != nil {
 		return err
@@ -200,10 +200,10 @@ func (c *Controller) restartForImage(ctx context.Context, i *compute.Instance, m
 		return c.stopGently(ctx, i)
 	case waits:
 		return errors.Join(c.cfg.Network.Unplug(ctx, i.ID), c.cfg.Volumes.FreezeWhileOff(ctx, i))
-	case i.Desired == compute.Running && (m == nil || m.State != hypervisor.StateRunning):
+	case i.Desired == records.Running && (m == nil || m.State != hypervisor.StateRunning):
 		return c.start(ctx, i, m)
 	}
-	return c.report(ctx, i, compute.Observation{Seen: compute.SeenImaged, Text: i.Imaging})
+	return c.report(ctx, i, records.Observation{Kind: records.ObservedImaged, Text: i.Imaging})
 }
 
 // pollEvery is how often waitFor checks whether the instance has changed.
@@ -211,12 +211,12 @@ const pollEvery = 500 * time.Millisecond
 
 // waitFor runs f, which waits for a guest, and cancels it if the instance is gone or other returns true for it. It
 // reports whether it cancelled f.
-func (c *Controller) waitFor(ctx context.Context, i *compute.Instance, other func(now *compute.Instance) bool, f func(context.Context) error) (interrupted bool, err error) {
+func (c *Controller) waitFor(ctx context.Context, i *records.Instance, other func(now *records.Instance) bool, f func(context.Context) error) (interrupted bool, err error) {
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {
 		for controller.Sleep(waiting, pollEvery) {
-			now, err := c.cfg.Compute.Get(waiting, c.cfg.Host, i.ID)
+			now, err := c.cfg.Compute.Hosting.Get(waiting, c.cfg.Host, i.ID)
 			if err == nil && (now == nil || other(now)) {
 				cancel()
 			}
@@ -227,8 +227,8 @@ func (c *Controller) waitFor(ctx context.Context, i *compute.Instance, other fun
 }
 
 // reboot asks the guest to reboot. It gives up if the instance is to be stopped or terminated meanwhile.
-func (c *Controller) reboot(ctx context.Context, i *compute.Instance) error {
-	dropped, err := c.waitFor(ctx, i, func(now *compute.Instance) bool { return now.Desired != compute.Running },
+func (c *Controller) reboot(ctx context.Context, i *records.Instance) error {
+	dropped, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Desired != records.Running },
 		func(ctx context.Context) error { return c.cfg.Hypervisor.Reboot(ctx, i.ID, c.cfg.RebootGrace) })
 	if dropped {
 		return nil // the change of the row causes another call of reconcile
@@ -236,28 +236,28 @@ func (c *Controller) reboot(ctx context.Context, i *compute.Instance) error {
 	if err != nil {
 		return err
 	}
-	return c.report(ctx, i, compute.Observation{Seen: compute.SeenRebooted, Reboots: i.Reboots})
+	return c.report(ctx, i, records.Observation{Kind: records.ObservedRebooted, Reboots: i.Reboots})
 }
 
-func (c *Controller) report(ctx context.Context, i *compute.Instance, s compute.Observation) error {
+func (c *Controller) report(ctx context.Context, i *records.Instance, s records.Observation) error {
 	s.Boot, s.Host = i.Boot, c.cfg.Host
-	return c.cfg.Compute.Report(ctx, i.Account, i.ID, s)
+	return c.cfg.Compute.Hosting.Report(ctx, i.Account, i.ID, s)
 }
 
 // refuse reports that an instance cannot be started. It is for errors that another try would not resolve.
-func (c *Controller) refuse(ctx context.Context, i *compute.Instance, err error) error {
+func (c *Controller) refuse(ctx context.Context, i *records.Instance, err error) error {
 	c.log.Error("an instance cannot be started", "instance", i.ID, "err", err)
 	if err := c.cfg.Hypervisor.Destroy(ctx, i.ID); err != nil && !errors.Is(err, hypervisor.ErrNotFound) {
 		return err
 	}
-	return c.report(ctx, i, compute.Observation{Seen: compute.SeenFailed, Text: UserMessage(err)})
+	return c.report(ctx, i, records.Observation{Kind: records.ObservedFailed, Text: UserMessage(err)})
 }
 
 // UserMessage returns the message that the owner of the instance sees. It reveals nothing of the host.
 func UserMessage(err error) string {
 	switch {
-	case compute.Problem(err) != "":
-		return compute.Problem(err)
+	case records.Problem(err) != "":
+		return records.Problem(err)
 	case errors.Is(err, hypervisor.ErrNoCapacity):
 		return "The host has no room for the virtual machine"
 	case errors.Is(err, volume.ErrElsewhere):

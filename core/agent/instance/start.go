@@ -9,14 +9,14 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
 // start starts the VM of an instance and reports it as running. It skips the steps that an earlier try completed.
-func (c *Controller) start(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
-	if i.State == compute.Pending {
+func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+	if i.State == records.Pending {
 		if dropped, err := c.cfg.Files.dropMigrated(ctx, i.ID); err != nil {
 			return err
 		} else if dropped {
@@ -27,7 +27,7 @@ func (c *Controller) start(ctx context.Context, i *compute.Instance, m *hypervis
 		if err := c.cfg.Files.dropMemory(i.ID); err != nil { // an administrator may have resumed it
 			return err
 		}
-		return c.report(ctx, i, compute.Observation{Seen: compute.SeenRunning})
+		return c.report(ctx, i, records.Observation{Kind: records.ObservedRunning})
 	}
 	if m != nil && (m.State == hypervisor.StateCrashed || c.cfg.Files.partlyRestored(i.ID)) {
 		if err := c.cfg.Hypervisor.Destroy(ctx, i.ID); err != nil {
@@ -47,7 +47,7 @@ func (c *Controller) start(ctx context.Context, i *compute.Instance, m *hypervis
 		i = now
 	}
 	began := time.Now()
-	waited := began.Sub(compute.Time(i.Launched)) // from wall clocks, so wrong if the clock was set; other durations are monotonic
+	waited := began.Sub(records.Time(i.Launched)) // from wall clocks, so wrong if the clock was set; other durations are monotonic
 	took := steps{last: began, list: []slog.Attr{slog.Duration("waited", waited)}}
 	if off {
 		err := c.createVM(ctx, i, &took)
@@ -71,7 +71,7 @@ func (c *Controller) start(ctx context.Context, i *compute.Instance, m *hypervis
 		return err
 	}
 	took.done("resume")
-	if err := c.report(ctx, i, compute.Observation{Seen: compute.SeenRunning}); err != nil {
+	if err := c.report(ctx, i, records.Observation{Kind: records.ObservedRunning}); err != nil {
 		return err
 	}
 	took.done("report")
@@ -83,7 +83,7 @@ func (c *Controller) start(ctx context.Context, i *compute.Instance, m *hypervis
 // acquireStartSlot downloads the files that an instance boots from and waits for a slow slot of the queue. So neither
 // large images nor slow VMs delay the work on other instances. It returns the instance as it is afterwards, or nil if
 // it is no longer to be started; the change of its row then causes another call of reconcile.
-func (c *Controller) acquireStartSlot(ctx context.Context, i *compute.Instance) (*compute.Instance, error) {
+func (c *Controller) acquireStartSlot(ctx context.Context, i *records.Instance) (*records.Instance, error) {
 	fetch := !c.cfg.Files.hasImage(&i.Source)
 	if fetch {
 		if err := controller.Idle(ctx, func() error { return c.cfg.Files.fetchImage(ctx, &i.Source) }); err != nil {
@@ -91,10 +91,10 @@ func (c *Controller) acquireStartSlot(ctx context.Context, i *compute.Instance) 
 		}
 	}
 	for _, id := range volumesOf(i) {
-		v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, id)
+		v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
 		if err == nil && v != nil && v.Creating {
 			fetch = true
-			_, err = c.waitFor(ctx, i, func(now *compute.Instance) bool { return now.Desired != compute.Running },
+			_, err = c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Desired != records.Running },
 				func(ctx context.Context) error { return c.cfg.Volumes.Create(ctx, i.Account, id) })
 		}
 		if err != nil {
@@ -105,8 +105,8 @@ func (c *Controller) acquireStartSlot(ctx context.Context, i *compute.Instance) 
 	if err != nil || !waited && !fetch {
 		return i, err
 	}
-	now, err := c.cfg.Compute.Get(ctx, c.cfg.Host, i.ID)
-	if err != nil || now == nil || now.Desired != compute.Running || now.Boot != i.Boot {
+	now, err := c.cfg.Compute.Hosting.Get(ctx, c.cfg.Host, i.ID)
+	if err != nil || now == nil || now.Desired != records.Running || now.Boot != i.Boot {
 		return nil, err
 	}
 	return now, nil
@@ -125,7 +125,7 @@ func (s *steps) done(what string) {
 }
 
 // createVM makes the disks, the taps and the VM, and starts the VM paused.
-func (c *Controller) createVM(ctx context.Context, i *compute.Instance, took *steps) error {
+func (c *Controller) createVM(ctx context.Context, i *records.Instance, took *steps) error {
 	spec := vm.NewSpec(i)
 	if err := c.cfg.Volumes.FreezeWhileOff(ctx, i); err != nil {
 		return err
@@ -162,5 +162,5 @@ func (c *Controller) createVM(ctx context.Context, i *compute.Instance, took *st
 // isPermanent reports whether another try would fail in the same way. The instance is then reported as failed at once.
 func isPermanent(err error) bool {
 	return errors.Is(err, hypervisor.ErrInvalid) || errors.Is(err, hypervisor.ErrNoCapacity) || errors.Is(err, hypervisor.ErrForeign) ||
-		errors.Is(err, imagecache.ErrUnusable) || compute.Problem(err) != ""
+		errors.Is(err, imagecache.ErrUnusable) || records.Problem(err) != ""
 }

@@ -4,17 +4,17 @@ import (
 	"context"
 	"errors"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
 // stop stops the VM of an instance, removes it from the hypervisor and reports it as stopped.
-func (c *Controller) stop(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
 	if on(m) {
 		var err error
-		if i.Force || m.State == hypervisor.StateCrashed || i.Fenced && i.State == compute.Stopped { // stopped while this host was lost
+		if i.Force || m.State == hypervisor.StateCrashed || i.Fenced && i.State == records.Stopped { // stopped while this host was lost
 			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
 		} else if i.Hibernated {
 			err = c.hibernate(ctx, i)
@@ -37,18 +37,18 @@ func (c *Controller) stop(ctx context.Context, i *compute.Instance, m *hyperviso
 		return err
 	}
 	if i.Hibernated && c.cfg.Files.hasMemory(i.ID) {
-		return c.report(ctx, i, compute.Observation{Seen: compute.SeenHibernated})
+		return c.report(ctx, i, records.Observation{Kind: records.ObservedHibernated})
 	}
 	if err := c.cfg.Files.dropMemory(i.ID); err != nil {
 		return err
 	}
-	return c.report(ctx, i, compute.Observation{Seen: compute.SeenStopped})
+	return c.report(ctx, i, records.Observation{Kind: records.ObservedStopped})
 }
 
 // stopGently asks the guest to shut down. It destroys the VM if a forced stop or a termination is requested
 // meanwhile.
-func (c *Controller) stopGently(ctx context.Context, i *compute.Instance) error {
-	forced, err := c.waitFor(ctx, i, func(now *compute.Instance) bool { return now.Force || now.Desired == compute.Terminated },
+func (c *Controller) stopGently(ctx context.Context, i *records.Instance) error {
+	forced, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Force || now.Desired == records.Terminated },
 		func(ctx context.Context) error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.StopGrace) })
 	if forced {
 		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
@@ -58,8 +58,8 @@ func (c *Controller) stopGently(ctx context.Context, i *compute.Instance) error 
 
 // hibernate saves the memory of an instance and turns its VM off. If the memory cannot be saved, the guest is shut
 // down, as in EC2.
-func (c *Controller) hibernate(ctx context.Context, i *compute.Instance) error {
-	dropped, err := c.waitFor(ctx, i, func(now *compute.Instance) bool { return now.Force || now.Desired == compute.Terminated },
+func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
+	dropped, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Force || now.Desired == records.Terminated },
 		func(ctx context.Context) error { return c.cfg.Files.saveMemory(ctx, i) })
 	switch {
 	case dropped:
@@ -75,7 +75,7 @@ func (c *Controller) hibernate(ctx context.Context, i *compute.Instance) error {
 }
 
 // terminate removes everything of an instance from the host and then reports it as terminated.
-func (c *Controller) terminate(ctx context.Context, i *compute.Instance, m *hypervisor.Machine) error {
+func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
 	if on(m) {
 		var err error
 		if !i.Force && (m.State == hypervisor.StateRunning || m.State == hypervisor.StateShuttingDown) {
@@ -97,11 +97,11 @@ func (c *Controller) terminate(ctx context.Context, i *compute.Instance, m *hype
 	if err := c.clear(ctx, i.ID, m); err != nil {
 		return err
 	}
-	if err := c.report(ctx, i, compute.Observation{Seen: compute.SeenGone}); err != nil {
+	if err := c.report(ctx, i, records.Observation{Kind: records.ObservedGone}); err != nil {
 		return err
 	}
 	for _, d := range i.Disks { // a snapshot for which a volume was kept may have ended before the report
-		if _, err := c.cfg.Compute.Volume(ctx, i.Account, d.Volume); errs.ReasonOf(err) == compute.VolumeNotFound {
+		if _, err := c.cfg.Compute.Hosting.Volume(ctx, i.Account, d.Volume); errs.ReasonOf(err) == records.VolumeNotFound {
 			if err := c.cfg.Volumes.Remove(ctx, d.Volume); err != nil {
 				return err
 			}

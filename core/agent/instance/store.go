@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
@@ -22,7 +23,7 @@ import (
 type StoreConfig struct {
 	Host        string
 	Dir         hostfs.Dir
-	Compute     *compute.Service
+	Compute     *controlplane.Services
 	Hypervisor  hypervisor.Driver
 	Network     Network
 	Volumes     Volumes
@@ -53,13 +54,13 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	return &Store{cfg: cfg, log: cfg.Logger, life: life}, nil
 }
 
-func (st *Store) hasImage(src *compute.Source) bool { return st.cfg.Images.Has(src) }
+func (st *Store) hasImage(src *records.Source) bool { return st.cfg.Images.Has(src) }
 
-func (st *Store) fetchImage(ctx context.Context, src *compute.Source) error {
+func (st *Store) fetchImage(ctx context.Context, src *records.Source) error {
 	return st.cfg.Images.Fetch(ctx, src)
 }
 
-func (st *Store) prepare(ctx context.Context, i *compute.Instance, spec *hypervisor.Spec) (warm string, err error) {
+func (st *Store) prepare(ctx context.Context, i *records.Instance, spec *hypervisor.Spec) (warm string, err error) {
 	spec.ConsoleLog = st.cfg.Dir.Console(i.ID)
 	if !i.Ran && !hostfs.Exists(spec.ConsoleLog) && len(i.Disks) == 1 && st.cfg.Network.InterfaceCount(i.ID) == 1 {
 		if warm, err = st.cfg.Images.CopyWarmDisk(ctx, i, st.cfg.VolumeFiles.BasePath); err != nil {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 )
 
 // detachTimeout is how long a guest may keep a volume before the attachment is shown as busy.
@@ -15,7 +15,7 @@ const detachTimeout = 20 * time.Second
 // forcedDetachTimeout is how long it may keep one whose detachment is forced.
 const forcedDetachTimeout = 5 * time.Second
 
-func (st *Store) plugDisk(ctx context.Context, i *compute.Instance, d compute.Disk) error {
+func (st *Store) plugDisk(ctx context.Context, i *records.Instance, d records.Disk) error {
 	have, err := st.cfg.Hypervisor.Disks(ctx, i.ID)
 	if err != nil || have[vm.DiskSerial(d.Volume)] != nil {
 		return err
@@ -33,7 +33,7 @@ func (st *Store) plugDisk(ctx context.Context, i *compute.Instance, d compute.Di
 }
 
 // unplugDisk asks a guest to release a volume, and takes it away if that is forced.
-func (st *Store) unplugDisk(ctx context.Context, instance string, d compute.Disk) error {
+func (st *Store) unplugDisk(ctx context.Context, instance string, d records.Disk) error {
 	within := func(limit time.Duration, f func(ctx context.Context, name, serial string) error) error {
 		ctx, cancel := context.WithTimeout(ctx, limit)
 		defer cancel()
@@ -62,12 +62,12 @@ func (st *Store) forgetKeys(ctx context.Context, account string, volumes ...stri
 
 // releaseVolumes deletes the volumes with DeleteOnTermination, except those whose deletion has to wait, and keeps the
 // others. The VM must be off.
-func (st *Store) releaseVolumes(ctx context.Context, i *compute.Instance) error {
+func (st *Store) releaseVolumes(ctx context.Context, i *records.Instance) error {
 	for _, d := range i.Disks {
-		v, err := st.cfg.Compute.Volume(ctx, i.Account, d.Volume)
+		v, err := st.cfg.Compute.Hosting.Volume(ctx, i.Account, d.Volume)
 		keep := !d.Delete
 		if err == nil && !keep {
-			keep, err = st.cfg.Compute.Outlives(ctx, v)
+			keep, err = st.cfg.Compute.Hosting.Outlives(ctx, v)
 		}
 		switch {
 		case err != nil, v.Host != st.cfg.Host:

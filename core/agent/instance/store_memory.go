@@ -13,7 +13,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
@@ -47,7 +47,7 @@ func (st *Store) dropMemory(id string) error {
 	return errors.Join(os.Remove(path), hostfs.Sync(st.cfg.Dir.Instance(id)))
 }
 
-func (st *Store) saveMemory(ctx context.Context, i *compute.Instance) error {
+func (st *Store) saveMemory(ctx context.Context, i *records.Instance) error {
 	release, err := st.cfg.Volumes.Lock(ctx, volumesOf(i)...)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func (st *Store) saveMemory(ctx context.Context, i *compute.Instance) error {
 	return st.cfg.Hypervisor.Destroy(ctx, i.ID)
 }
 
-func (st *Store) writeMemory(ctx context.Context, i *compute.Instance, file *hypervisor.Disk) (err error) {
+func (st *Store) writeMemory(ctx context.Context, i *records.Instance, file *hypervisor.Disk) (err error) {
 	if err := cmp.Or(hostfs.Remove(file.Path), image.CreateLayer(ctx, file, 2*int64(i.MemoryMiB)<<20)); err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (st *Store) readMemory(ctx context.Context, spec *hypervisor.Spec) (err err
 
 // restore starts a VM, paused, from the memory of its hibernation or from the warm image in the directory warm. It
 // returns false if the VM has to boot instead.
-func (st *Store) restore(ctx context.Context, i *compute.Instance, spec *hypervisor.Spec, warm string) (restored bool, err error) {
+func (st *Store) restore(ctx context.Context, i *records.Instance, spec *hypervisor.Spec, warm string) (restored bool, err error) {
 	mark := st.restoringPath(i.ID)
 	if warm == "" && (!i.Hibernated || !hostfs.Exists(st.memoryPath(i.ID))) {
 		return false, hostfs.Remove(mark)

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/replica"
@@ -35,7 +36,7 @@ func (*Store) migratesLive() bool { return true }
 
 // sendVM copies a running VM to i.MoveTo, with its volumes that have no mirror. The caller has the locks of all
 // volumes.
-func (st *Store) sendVM(ctx context.Context, i *compute.Instance, unmirrored []*compute.Volume) error {
+func (st *Store) sendVM(ctx context.Context, i *records.Instance, unmirrored []*records.Volume) error {
 	var sent []string
 	for _, v := range unmirrored {
 		frozen, err := st.cfg.VolumeFiles.SendFrozen(ctx, v)
@@ -116,7 +117,7 @@ func (st *Store) dropMigrated(ctx context.Context, id string) (bool, error) {
 }
 
 // callTarget begins a call on the target of a migration.
-func (st *Store) callTarget(ctx context.Context, m peer.Method, i *compute.Instance) (*peer.Conn, error) {
+func (st *Store) callTarget(ctx context.Context, m peer.Method, i *records.Instance) (*peer.Conn, error) {
 	processor, err := st.processor(ctx)
 	if err != nil {
 		return nil, err
@@ -136,7 +137,7 @@ func (st *Store) ServeDirectory(ctx context.Context, cancel func(), c *peer.Conn
 }
 
 // receiver handles a call from the source of a migration.
-type receiver func(context.Context, *peer.Conn, *compute.Instance) error
+type receiver func(context.Context, *peer.Conn, *records.Instance) error
 
 // serveSource responds to callTarget with f, if the store says that the instance migrates here.
 func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, request []byte, f receiver) error {
@@ -150,21 +151,21 @@ func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, r
 		return err
 	}
 	defer release()
-	i, err := st.cfg.Compute.Incoming(ctx, st.cfg.Host, id)
+	i, err := st.cfg.Compute.Hosting.Incoming(ctx, st.cfg.Host, id)
 	mine, unknown := st.processor(ctx)
 	switch {
 	case err != nil, unknown != nil:
 		return errors.Join(err, unknown)
 	case i == nil || i.Host != c.Member() || uint64(i.MoveNumber) != number:
 		return fmt.Errorf("agent: %s is not expected from %s", id, c.Member())
-	case mine != theirs && (i.State == compute.Running || i.Hibernated):
+	case mine != theirs && (i.State == records.Running || i.Hibernated):
 		return errors.New("the processors of the two hosts differ")
 	}
 	return f(ctx, c, i)
 }
 
 // receiveVM starts the VM of an instance, paused, from the state that its host sends.
-func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *compute.Instance) (err error) {
+func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instance) (err error) {
 	defer func() {
 		if err != nil {
 			st.log.Warn("a migration to this host has failed", "instance", i.ID, "err", err)
@@ -192,7 +193,7 @@ func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *compute.Instanc
 	return st.cfg.Network.ImportFlows(ctx, i.ID, flows)
 }
 
-func (st *Store) prepareArrival(ctx context.Context, i *compute.Instance) (*hypervisor.Spec, error) {
+func (st *Store) prepareArrival(ctx context.Context, i *records.Instance) (*hypervisor.Spec, error) {
 	spec := vm.NewSpec(i)
 	spec.ConsoleLog, spec.LateDisks = st.cfg.Dir.Console(i.ID), true
 	err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, i.ID), st.cfg.Network.Unplug(ctx, i.ID), st.makeDir(i.ID), os.WriteFile(st.migratedPath(i.ID), nil, 0o600),
@@ -215,7 +216,7 @@ func (st *Store) memoryFiles(id string) replica.Files {
 }
 
 // sendDirectory copies the directory of an instance to i.MoveTo. Its guest must be paused or off.
-func (st *Store) sendDirectory(ctx context.Context, i *compute.Instance) error {
+func (st *Store) sendDirectory(ctx context.Context, i *records.Instance) error {
 	if !hostfs.Exists(st.cfg.Dir.Instance(i.ID)) {
 		return nil
 	}
@@ -245,7 +246,7 @@ func (st *Store) sendDirectory(ctx context.Context, i *compute.Instance) error {
 	return set.Sync(ctx, c, nil, noRecord)
 }
 
-func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *compute.Instance) error {
+func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.Instance) error {
 	if err := errors.Join(st.makeDir(i.ID), c.Send(nil)); err != nil {
 		return err
 	}

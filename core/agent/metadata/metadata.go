@@ -12,7 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -24,7 +25,7 @@ import (
 type Config struct {
 	Host, Region string
 	Store        kv.Store
-	Compute      *compute.Service
+	Compute      *controlplane.Services
 	Network      *network.Service
 	IAM          *iam.Service  // for instances with a profile
 	RoleRotation time.Duration // after which an instance gets new credentials
@@ -45,7 +46,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	if e == nil || e.VPC != vpc || e.Attachment == nil {
 		return nil, imds.ErrNotFound
 	}
-	i, err := src.cfg.Compute.Get(ctx, src.cfg.Host, e.Attachment.Instance)
+	i, err := src.cfg.Compute.Hosting.Get(ctx, src.cfg.Host, e.Attachment.Instance)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +55,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	}
 	m := &imds.Instance{
 		ID: i.ID, AccountID: i.Account, ImageID: i.Image, InstanceType: i.Type, Architecture: i.Architecture, ReservationID: i.Reservation,
-		LaunchIndex: i.LaunchIndex, Launched: compute.Time(i.Launched), Region: src.cfg.Region, AvailabilityZone: i.Zone,
+		LaunchIndex: i.LaunchIndex, Launched: records.Time(i.Launched), Region: src.cfg.Region, AvailabilityZone: i.Zone,
 		AvailabilityZoneID: src.cfg.Network.ZoneID(i.Zone), Domain: "amazonaws.com", UserData: i.UserData,
 		BlockDevices: map[string]string{"ami": i.RootName, "root": i.RootName},
 		Disabled:     i.Metadata.Endpoint == "disabled", TokenRequired: i.Metadata.Tokens == "required", HopLimit: i.Metadata.HopLimit,
@@ -120,7 +121,7 @@ func (src *Source) describeInterface(e *network.Interface) imds.Interface {
 	return out
 }
 
-func (src *Source) tagsOf(ctx context.Context, i *compute.Instance) (map[string]string, error) {
+func (src *Source) tagsOf(ctx context.Context, i *records.Instance) (map[string]string, error) {
 	v, err := src.cfg.Store.View(ctx, kv.Control)
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/netfw/imds"
@@ -25,7 +25,7 @@ type roleCredentials struct {
 
 // role returns the role that the profile of an instance has now, or nil. A later profile of the same name does not
 // count: nobody was asked whether its role may be passed.
-func (src *Source) role(ctx context.Context, i *compute.Instance) *imds.Role {
+func (src *Source) role(ctx context.Context, i *records.Instance) *imds.Role {
 	if i.Profile == nil {
 		return nil
 	}
@@ -42,7 +42,7 @@ func (src *Source) role(ctx context.Context, i *compute.Instance) *imds.Role {
 }
 
 // credentialsOf returns the present credentials of an instance, or new ones if they are due.
-func (src *Source) credentialsOf(ctx context.Context, i *compute.Instance, r *iam.Role, withToken bool) (imds.Credentials, error) {
+func (src *Source) credentialsOf(ctx context.Context, i *records.Instance, r *iam.Role, withToken bool) (imds.Credentials, error) {
 	delivery := "1.0"
 	if withToken {
 		delivery = "2.0"

@@ -11,7 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -23,7 +24,7 @@ type ID string
 // Config holds what a Controller needs.
 type Config struct {
 	Host       string
-	Compute    *compute.Service
+	Compute    *controlplane.Services
 	Hypervisor hypervisor.Driver
 	Files      Files
 	Workers    int // how many volumes are frozen, resized or deleted at a time
@@ -104,7 +105,7 @@ func (c *Controller) Enqueue(id ID, urgent bool) {
 // EnqueueAll enqueues every volume that has work on this host.
 func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 	c.departures.Enqueue(controller.Singleton{}, urgent)
-	all, err := c.cfg.Compute.VolumesWithWork(ctx, c.cfg.Host)
+	all, err := c.cfg.Compute.Hosting.VolumesWithWork(ctx, c.cfg.Host)
 	for _, id := range all {
 		c.Enqueue(ID(id), urgent)
 	}
@@ -125,7 +126,7 @@ func (c *Controller) Lock(ctx context.Context, volumes ...string) (release func(
 
 // reconcileVolume makes the next change to a volume. Each report causes another call if there is more to do.
 func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
-	v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, id)
+	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
 	switch {
 	case err != nil || v == nil:
 		return err
@@ -133,7 +134,7 @@ func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 		if err := c.Remove(ctx, id); err != nil {
 			return err
 		}
-		return c.cfg.Compute.VolumeGone(ctx, c.cfg.Host, id)
+		return c.cfg.Compute.Hosting.VolumeDeleted(ctx, c.cfg.Host, id)
 	case v.Creating:
 		return controller.Idle(ctx, func() error { return c.Create(ctx, v.Account, id) })
 	case v.Unfrozen() != nil:
@@ -171,7 +172,7 @@ func (c *Controller) modify(ctx context.Context, s *stack) error {
 	if err := c.cfg.Files.resize(ctx, s); err != nil {
 		return err
 	}
-	return c.cfg.Compute.VolumeModified(ctx, s.Volume)
+	return c.cfg.Compute.Hosting.VolumeModified(ctx, s.Volume)
 }
 
 // Remove deletes the files of a volume that no VM has.
@@ -186,14 +187,14 @@ func (c *Controller) Remove(ctx context.Context, id string) error {
 
 // removeDeparted removes the files of the volumes and mirrors that have left this host.
 func (c *Controller) removeDeparted(ctx context.Context) error {
-	all, failed := c.cfg.Compute.VolumesLeft(ctx, c.cfg.Host)
+	all, failed := c.cfg.Compute.Hosting.ObsoleteVolumes(ctx, c.cfg.Host)
 	for id, token := range all {
 		err := c.cfg.Files.removeUnless(ctx, id, func() (bool, error) {
-			now, err := c.cfg.Compute.VolumesLeft(ctx, c.cfg.Host)
+			now, err := c.cfg.Compute.Hosting.ObsoleteVolumes(ctx, c.cfg.Host)
 			return now[id] != token, err
 		})
 		if err == nil {
-			err = c.cfg.Compute.LeftRemoved(ctx, c.cfg.Host, id, token)
+			err = c.cfg.Compute.Hosting.ObsoleteVolumeRemoved(ctx, c.cfg.Host, id, token)
 		}
 		failed = errors.Join(failed, err)
 	}
@@ -202,13 +203,13 @@ func (c *Controller) removeDeparted(ctx context.Context) error {
 
 // Sweep removes the files that belong to no volume, and reports the volumes that have lost their files or have them
 // again. It returns the volumes and mirrors on this host, by id.
-func (c *Controller) Sweep(ctx context.Context) (map[string]*compute.Volume, error) {
+func (c *Controller) Sweep(ctx context.Context) (map[string]*records.Volume, error) {
 	// The files are listed before the records, so that the file of a new volume is not taken for an unused one.
 	files, err := c.cfg.Files.list()
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := c.cfg.Compute.VolumesOn(ctx, c.cfg.Host)
+	volumes, err := c.cfg.Compute.Hosting.VolumesOn(ctx, c.cfg.Host)
 	if err != nil {
 		return nil, err
 	}
@@ -216,13 +217,13 @@ func (c *Controller) Sweep(ctx context.Context) (map[string]*compute.Volume, err
 		if id, _, _ := strings.Cut(name, "."); volumes[id] == nil && hostfs.IsVolumeID(id) {
 			c.log.Info("removing a file that belongs to no volume", "file", name)
 			err = errors.Join(err, c.cfg.Files.removeUnless(ctx, id, func() (bool, error) { // it may be arriving by now
-				now, err := c.cfg.Compute.VolumesOn(ctx, c.cfg.Host)
+				now, err := c.cfg.Compute.Hosting.VolumesOn(ctx, c.cfg.Host)
 				return now[id] != nil, err
 			}))
 		}
 	}
 	for _, v := range volumes {
-		if v.Host == c.cfg.Host && v.Made && !v.Deleting && c.cfg.Files.needsCheck(v) {
+		if v.Host == c.cfg.Host && v.HasFiles && !v.Deleting && c.cfg.Files.needsCheck(v) {
 			err = errors.Join(err, c.checkFiles(ctx, v.Account, v.ID))
 		}
 	}
@@ -244,12 +245,12 @@ func (c *Controller) checkFiles(ctx context.Context, account, id string) error {
 	}
 	switch err = c.cfg.Files.check(v); {
 	case err == nil && v.Error != "":
-		return c.cfg.Compute.VolumeMade(ctx, v, "")
+		return c.cfg.Compute.Hosting.VolumeCreated(ctx, v, "")
 	case !errors.Is(err, errLost):
 		return err
 	case v.Error == "":
 		c.log.Warn("the files of a volume are missing", "volume", id)
-		return c.cfg.Compute.VolumeMade(ctx, v, errLost.Msg)
+		return c.cfg.Compute.Hosting.VolumeCreated(ctx, v, errLost.Msg)
 	}
 	return nil
 }

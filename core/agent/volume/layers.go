@@ -14,7 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
@@ -61,7 +61,7 @@ import (
 const diskSuffix = ".qcow2"
 
 // layerPath returns the path of a layer, whether the file exists or not.
-func (st *Store) layerPath(v *compute.Volume, n uint32) string {
+func (st *Store) layerPath(v *records.Volume, n uint32) string {
 	if v.MultiAttach {
 		return filepath.Join(st.cfg.Dir.Volumes(), v.ID+".raw")
 	}
@@ -92,7 +92,7 @@ func (st *Store) filesOf(volume string) (names []string, err error) {
 
 // stack is a volume with its files.
 type stack struct {
-	*compute.Volume
+	*records.Volume
 	numbers []uint32 // of its layers, from the top down to Bottom
 	paths   []string // in the same order
 	unused  []string // the paths of layers below Bottom, which may be gone
@@ -105,7 +105,7 @@ type stack struct {
 }
 
 // layersOf finds the layers of a volume.
-func (st *Store) layersOf(v *compute.Volume) (*stack, error) {
+func (st *Store) layersOf(v *records.Volume) (*stack, error) {
 	s := &stack{Volume: v, numbers: []uint32{0, v.Bottom}}
 	names, err := st.filesOf(v.ID)
 	if err != nil {
@@ -131,7 +131,7 @@ func (st *Store) layersOf(v *compute.Volume) (*stack, error) {
 func (s *stack) lostTop() bool { return !s.MultiAttach && s.numbers[0] < s.Top }
 
 // stackOf finds the layers of a volume, its backing file and its key.
-func (st *Store) stackOf(ctx context.Context, v *compute.Volume) (*stack, error) {
+func (st *Store) stackOf(ctx context.Context, v *records.Volume) (*stack, error) {
 	s, err := st.layersOf(v)
 	if err != nil {
 		return nil, err
@@ -142,7 +142,7 @@ func (st *Store) stackOf(ctx context.Context, v *compute.Volume) (*stack, error)
 		}
 	}
 	if v.Key.Encrypted() {
-		key, err := st.cfg.Compute.OpenKey(ctx, &v.Key)
+		key, err := st.cfg.Compute.VolumeKeys.Open(ctx, &v.Key)
 		if err != nil {
 			return nil, err
 		}
@@ -153,7 +153,7 @@ func (st *Store) stackOf(ctx context.Context, v *compute.Volume) (*stack, error)
 }
 
 // backingOf returns what lies below the layers of a volume, or nil.
-func (st *Store) backingOf(ctx context.Context, v *compute.Volume) (*hypervisor.Backing, error) {
+func (st *Store) backingOf(ctx context.Context, v *records.Volume) (*hypervisor.Backing, error) {
 	if v.Filling {
 		return &hypervisor.Backing{Path: st.socket, Format: hypervisor.Raw, Export: v.ID}, nil
 	}
@@ -221,7 +221,7 @@ func (st *Store) inUse(ctx context.Context, s *stack, skip int) (bool, error) {
 	if err != nil || len(open) == 0 {
 		return false, err
 	}
-	if s.Turn > 0 { // a VM that a migration has paused does not own its disks
+	if s.PlacementEpoch > 0 { // a VM that a migration has paused does not own its disks
 		if m, err := st.cfg.Hypervisor.Get(ctx, s.Instance); err != nil || m.State == hypervisor.StatePaused {
 			return true, cmp.Or(err, fmt.Errorf("%s is paused", s.Instance))
 		}

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 )
 
@@ -26,7 +26,7 @@ func (c *Controller) listStaleMirrors(_ context.Context, add func(ID)) error {
 
 // enqueueMirrors has the placement of all mirrors checked, after the state of a host has changed.
 func (c *Controller) enqueueMirrors(ctx context.Context) error {
-	all, err := c.cfg.Compute.VolumesWithWork(ctx, c.cfg.Host)
+	all, err := c.cfg.Compute.Hosting.VolumesWithWork(ctx, c.cfg.Host)
 	for _, id := range all {
 		c.mirrors.AddNow(ID(id))
 	}
@@ -35,16 +35,16 @@ func (c *Controller) enqueueMirrors(ctx context.Context) error {
 
 // reconcileMirror brings the mirror of a volume in sync, or hands over a volume that is not in use.
 func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
-	v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, id)
+	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
 	switch {
-	case err != nil, v == nil, !v.Mirrored && v.Second == "", v.Creating, v.Deleting, v.Error != "":
+	case err != nil, v == nil, !v.Mirrored && v.MirrorHost == "", v.Creating, v.Deleting, v.Error != "":
 		return err
-	case !v.Made:
+	case !v.HasFiles:
 		return c.Create(ctx, v.Account, id) // its report causes another call
 	case c.cfg.Files.check(v) != nil:
 		return c.checkFiles(ctx, v.Account, id)
 	}
-	if v, err = c.cfg.Compute.PlaceVolume(ctx, v); err != nil || v.Second == "" {
+	if v, err = c.cfg.Compute.Hosting.PlaceVolume(ctx, v); err != nil || v.MirrorHost == "" {
 		return err
 	}
 	if v.Mirrored {
@@ -60,7 +60,7 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 }
 
 // SyncMirror brings the mirror of a volume in sync, unless it is in sync already.
-func (c *Controller) SyncMirror(ctx context.Context, v *compute.Volume) error {
+func (c *Controller) SyncMirror(ctx context.Context, v *records.Volume) error {
 	release, err := c.syncing.Acquire(ctx, nil, v.ID)
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func (c *Controller) SyncMirror(ctx context.Context, v *compute.Volume) error {
 
 // handOver gives a volume that no VM has open to its mirror host. It gives way to whoever needs the volume, and is then
 // tried again.
-func (c *Controller) handOver(ctx context.Context, v *compute.Volume) error {
+func (c *Controller) handOver(ctx context.Context, v *records.Volume) error {
 	if open, err := openFiles(ctx, c.cfg.Hypervisor, v.Instance, v.ID); err != nil || len(open) > 0 {
 		return cmp.Or(err, fmt.Errorf("%s is still in use", v.ID))
 	}
@@ -90,7 +90,7 @@ func (c *Controller) handOver(ctx context.Context, v *compute.Volume) error {
 			return err
 		}
 	}
-	return c.cfg.Compute.VolumeMoved(ctx, v)
+	return c.cfg.Compute.Hosting.VolumeMoved(ctx, v)
 }
 
 // CheckIdle returns ErrBusy if a volume has work that must end before its instance migrates.
@@ -104,22 +104,22 @@ func (c *Controller) CheckIdle(ctx context.Context, account, id string) error {
 
 // PrepareMigration makes sure that a volume has its files, and has its mirror host chosen again. For the volume of a
 // migrating instance the choice is the target, if the volume can go there. The caller holds the volume's lock.
-func (c *Controller) PrepareMigration(ctx context.Context, account, id string) (*compute.Volume, error) {
+func (c *Controller) PrepareMigration(ctx context.Context, account, id string) (*records.Volume, error) {
 	v, err := c.reporter.own(ctx, account, id)
 	if err != nil {
 		return nil, err
 	}
-	if !v.Made || c.cfg.Files.check(v) != nil {
+	if !v.HasFiles || c.cfg.Files.check(v) != nil {
 		if _, err := c.cfg.Files.open(ctx, account, id); err != nil {
 			return nil, err
 		}
 	}
-	return c.cfg.Compute.PlaceVolume(ctx, v)
+	return c.cfg.Compute.Hosting.PlaceVolume(ctx, v)
 }
 
 // SendFinal sends volumes without a mirror, which nothing writes to any more, to their mirror hosts, and records them
 // as in sync. The files named in sent are there already. The caller holds the volumes' locks.
-func (c *Controller) SendFinal(ctx context.Context, volumes []*compute.Volume, sent []string) error {
+func (c *Controller) SendFinal(ctx context.Context, volumes []*records.Volume, sent []string) error {
 	for _, v := range volumes {
 		if err := c.cfg.Files.sendFinal(ctx, v, sent); err != nil {
 			return err

@@ -4,14 +4,14 @@ import (
 	"context"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
 // freeze gives the unfrozen snapshot of a volume its instant, together with the others of its group. off says that the
 // guest was shut down for it.
-func (c *Controller) freeze(ctx context.Context, v *compute.Volume, off bool) error {
+func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) error {
 	f := v.Unfrozen()
 	if f == nil || f.WhenOff && !off && v.Instance != "" {
 		return nil
@@ -21,7 +21,7 @@ func (c *Controller) freeze(ctx context.Context, v *compute.Volume, off bool) er
 		return err
 	}
 	defer release()
-	members, err := c.cfg.Compute.FreezeGroup(ctx, v)
+	members, err := c.cfg.Compute.Hosting.FreezeGroup(ctx, v)
 	if err != nil {
 		return err
 	}
@@ -30,8 +30,8 @@ func (c *Controller) freeze(ctx context.Context, v *compute.Volume, off bool) er
 	for _, m := range members {
 		f := m.Unfrozen()
 		d, err := c.cfg.Files.prepareFreeze(ctx, m)
-		if problem := compute.Problem(err); problem != "" {
-			err = c.cfg.Compute.FailSnapshot(ctx, f.Snapshot, problem)
+		if problem := records.Problem(err); problem != "" {
+			err = c.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, problem)
 		}
 		if err != nil {
 			return err
@@ -45,13 +45,13 @@ func (c *Controller) freeze(ctx context.Context, v *compute.Volume, off bool) er
 			return err
 		}
 	}
-	return c.cfg.Compute.VolumesFrozen(ctx, v.Account, layers)
+	return c.cfg.Compute.Hosting.VolumesFrozen(ctx, v.Account, layers)
 }
 
 // FreezeWhileOff freezes the volumes of an instance whose VM is off, as far as snapshots wait for that.
-func (c *Controller) FreezeWhileOff(ctx context.Context, i *compute.Instance) error {
+func (c *Controller) FreezeWhileOff(ctx context.Context, i *records.Instance) error {
 	for _, d := range i.Disks {
-		v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, d.Volume)
+		v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, d.Volume)
 		if err == nil && v != nil {
 			err = c.freeze(ctx, v, true)
 		}
@@ -63,9 +63,9 @@ func (c *Controller) FreezeWhileOff(ctx context.Context, i *compute.Instance) er
 }
 
 // AwaitsShutdown reports whether a snapshot of one of an instance's volumes waits for the guest to shut down.
-func (c *Controller) AwaitsShutdown(ctx context.Context, i *compute.Instance) (bool, error) {
+func (c *Controller) AwaitsShutdown(ctx context.Context, i *records.Instance) (bool, error) {
 	for _, d := range i.Disks {
-		v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, d.Volume)
+		v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, d.Volume)
 		if err != nil || v != nil && v.Unfrozen() != nil && v.Unfrozen().WhenOff {
 			return err == nil, err
 		}
@@ -76,7 +76,7 @@ func (c *Controller) AwaitsShutdown(ctx context.Context, i *compute.Instance) (b
 // reconcileSnapshots merges the layers of a volume that no snapshot needs, and stores its oldest pending snapshot. If
 // there is none, it fills the volume.
 func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
-	v, err := c.cfg.Compute.VolumeWithWork(ctx, c.cfg.Host, id)
+	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
 	if err != nil || v == nil || v.Unfrozen() != nil || len(v.Pending) == 0 && (v.Deleting || v.Moving) {
 		return err
 	}
@@ -88,21 +88,21 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	}
 	defer c.uploads.Release(1)
 	s, err := c.merge(ctx, v)
-	problem := compute.Problem(err)
+	problem := records.Problem(err)
 	switch {
 	case err != nil && problem == "":
 		return err
 	case len(v.Pending) == 0: // after a problem the layers stay until the next snapshot
-		return c.cfg.Compute.VolumeMerged(ctx, v)
+		return c.cfg.Compute.Hosting.VolumeMerged(ctx, v)
 	case problem != "":
-		return c.cfg.Compute.FailSnapshot(ctx, v.Pending[0].Snapshot, problem)
+		return c.cfg.Compute.Snapshots.FailSnapshot(ctx, v.Pending[0].Snapshot, problem)
 	}
 	return c.cfg.Files.storeSnapshot(ctx, s, v.Pending[0])
 }
 
 // merge merges the frozen layers that no pending snapshot needs into the lowest, and returns what is left. It gives way
 // to whoever needs the volume, and is then tried again.
-func (c *Controller) merge(ctx context.Context, v *compute.Volume) (*stack, error) {
+func (c *Controller) merge(ctx context.Context, v *records.Volume) (*stack, error) {
 	ctx, yield := context.WithCancel(ctx)
 	defer yield()
 	release, err := c.locks.Acquire(ctx, yield, v.ID)
@@ -125,7 +125,7 @@ func (c *Controller) merge(ctx context.Context, v *compute.Volume) (*stack, erro
 const yieldPause = 200 * time.Millisecond
 
 // fill copies the blocks that a volume lacks from its snapshot. It gives way to whoever needs the volume.
-func (c *Controller) fill(ctx context.Context, v *compute.Volume) error {
+func (c *Controller) fill(ctx context.Context, v *records.Volume) error {
 	if !v.Filling || v.Error != "" {
 		return nil
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -27,7 +28,7 @@ import (
 type StoreConfig struct {
 	Host       string
 	Dir        hostfs.Dir
-	Compute    *compute.Service
+	Compute    *controlplane.Services
 	Hypervisor hypervisor.Driver
 	Images     Backings
 	Creator    *diskfile.Creator
@@ -39,7 +40,7 @@ type StoreConfig struct {
 // Backings provides the files that volumes share. *imagecache.Store implements it.
 type Backings interface {
 	// Backing returns the cached file below the layers of a volume, or nil if the volume has none.
-	Backing(ctx context.Context, v *compute.Volume) (*hypervisor.Backing, error)
+	Backing(ctx context.Context, v *records.Volume) (*hypervisor.Backing, error)
 }
 
 // Store keeps volumes as files on the host's disk. It is safe for concurrent use.
@@ -58,7 +59,7 @@ type Store struct {
 
 	mu       sync.Mutex
 	sets     map[string]*replica.Set    // of the mirrored volumes of this host
-	arriving map[string]*compute.Volume // the volumes of VMs that are being started by a live migration
+	arriving map[string]*records.Volume // the volumes of VMs that are being started by a live migration
 }
 
 // OpenStore creates the directory of volumes, and removes the incomplete files that a crash has left. The Store works
@@ -74,7 +75,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	return &Store{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, life: life,
 		transfers: semaphore.NewWeighted(diskfile.MaxTransfers),
-		sets:      map[string]*replica.Set{}, arriving: map[string]*compute.Volume{},
+		sets:      map[string]*replica.Set{}, arriving: map[string]*records.Volume{},
 	}, nil
 }
 
@@ -122,7 +123,7 @@ func (st *Store) makeVolume(ctx context.Context, s *stack) error {
 		return errLost
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
-	case s.Made || len(s.paths) > 1:
+	case s.HasFiles || len(s.paths) > 1:
 		return errLost
 	}
 	from := &s.From
@@ -157,7 +158,7 @@ func (st *Store) resize(ctx context.Context, s *stack) error {
 	return image.GrowLayer(ctx, d, size)
 }
 
-func (st *Store) check(v *compute.Volume) error {
+func (st *Store) check(v *records.Volume) error {
 	s, err := st.layersOf(v)
 	if err == nil && (!hostfs.Exists(st.layerPath(v, v.Bottom)) || s.lostTop()) {
 		return errLost
@@ -165,7 +166,7 @@ func (st *Store) check(v *compute.Volume) error {
 	return err
 }
 
-func (st *Store) needsCheck(v *compute.Volume) bool {
+func (st *Store) needsCheck(v *records.Volume) bool {
 	return v.Error != "" || !hostfs.Exists(st.layerPath(v, v.Bottom)) || !hostfs.Exists(st.layerPath(v, v.Top))
 }
 
@@ -204,7 +205,7 @@ func (st *Store) removeUnless(ctx context.Context, id string, needed func() (boo
 // ForgetKeys makes the hypervisor forget the keys of volumes that no VM has open.
 func (st *Store) ForgetKeys(ctx context.Context, account string, volumes ...string) error {
 	for _, id := range volumes {
-		v, err := st.cfg.Compute.Volume(ctx, account, id)
+		v, err := st.cfg.Compute.Hosting.Volume(ctx, account, id)
 		if err == nil && v.Key.Encrypted() {
 			err = st.cfg.Hypervisor.ForgetKey(ctx, vm.DiskSerial(id))
 		}
@@ -230,4 +231,4 @@ func (st *Store) InInstanceDir(instance, volume string) bool {
 }
 
 // BasePath returns the path of layer 0 of a volume, whether the file exists or not.
-func (st *Store) BasePath(v *compute.Volume) string { return st.layerPath(v, 0) }
+func (st *Store) BasePath(v *records.Volume) string { return st.layerPath(v, 0) }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/chunk"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor/nbd"
 	"github.com/aureole-cloud/aureole/storage/replica"
@@ -77,7 +77,7 @@ func (st *Store) openExport(ctx context.Context, volume string) (nbd.Export, err
 	if v == nil || !v.Filling {
 		return nil, fmt.Errorf("%.64q is no volume that is being filled", volume)
 	}
-	r, err := st.cfg.Compute.OpenContent(ctx, &v.From)
+	r, err := st.cfg.Compute.Snapshots.OpenContent(ctx, &v.From)
 	return export{r, st, v}, st.reporter.reportStall(ctx, v, err)
 }
 
@@ -85,7 +85,7 @@ func (st *Store) openExport(ctx context.Context, volume string) (nbd.Export, err
 type export struct {
 	*chunk.Reader
 	store  *Store
-	volume *compute.Volume
+	volume *records.Volume
 }
 
 // Read implements nbd.Export.
@@ -94,14 +94,14 @@ func (e export) Read(ctx context.Context, p []byte, offset int64) error {
 }
 
 // exported returns a volume that may be exported, or nil.
-func (st *Store) exported(ctx context.Context, id string) (*compute.Volume, error) {
+func (st *Store) exported(ctx context.Context, id string) (*records.Volume, error) {
 	st.mu.Lock()
 	v := st.arriving[id]
 	st.mu.Unlock()
 	if v != nil {
 		return v, nil
 	}
-	return st.cfg.Compute.VolumeWithWork(ctx, st.cfg.Host, id)
+	return st.cfg.Compute.Hosting.VolumeWithWork(ctx, st.cfg.Host, id)
 }
 
 // openLayer exports a file of a mirrored volume.
@@ -131,7 +131,7 @@ func (st *Store) openLayer(ctx context.Context, path string) (nbd.Export, error)
 // layer is a file of a mirrored volume. It implements nbd.Writable.
 type layer struct {
 	store  *Store
-	volume *compute.Volume
+	volume *records.Volume
 	name   string
 	file   *os.File
 	set    atomic.Pointer[replica.Set] // nil for a VM that has arrived, until it writes; never replaced

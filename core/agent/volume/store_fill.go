@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/chunk"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
@@ -18,11 +18,11 @@ import (
 // layer, which then becomes the lowest. Neither changes what the volume reads, so either can be interrupted and
 // followed by the other.
 
-func (st *Store) fill(ctx context.Context, v *compute.Volume) error {
+func (st *Store) fill(ctx context.Context, v *records.Volume) error {
 	return st.cfg.Creator.AsRestore(ctx, func() error { return st.copyMissingBlocks(ctx, v) })
 }
 
-func (st *Store) copyMissingBlocks(ctx context.Context, v *compute.Volume) error {
+func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error {
 	s, err := st.open(ctx, v.Account, v.ID)
 	if err != nil || s.Deleting || s.Unmerged || len(s.Pending) > 0 {
 		return err
@@ -33,7 +33,7 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *compute.Volume) error
 			return
 		}
 		reported = time.Now()
-		if err := st.cfg.Compute.VolumeFilling(ctx, v, min(percent, 99), ""); err != nil {
+		if err := st.cfg.Compute.Hosting.VolumeFilling(ctx, v, min(percent, 99), ""); err != nil {
 			st.log.Debug("the progress of a volume is not shown", "volume", v.ID, "err", err)
 		}
 	}
@@ -43,7 +43,7 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *compute.Volume) error
 	case used:
 		return st.pull(ctx, s, progress)
 	}
-	r, err := st.cfg.Compute.OpenContent(ctx, &s.From)
+	r, err := st.cfg.Compute.Snapshots.OpenContent(ctx, &s.From)
 	if err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *compute.Volume) error
 	if err != nil {
 		return err
 	}
-	return st.cfg.Compute.VolumeFilled(context.WithoutCancel(ctx), v, s.numbers[0], s.Bottom) // known before the lock is released
+	return st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), v, s.numbers[0], s.Bottom) // known before the lock is released
 }
 
 // pull lets the VM fill a volume, and freezes the layer that has it all: nothing else makes qemu sync it.
@@ -78,7 +78,7 @@ func (st *Store) pull(ctx context.Context, s *stack, progress func(percent int))
 	if err != nil {
 		return err
 	}
-	n, err := st.cfg.Compute.NextLayer(ctx, s.Volume)
+	n, err := st.cfg.Compute.Hosting.NextLayer(ctx, s.Volume)
 	if err != nil || n == 0 {
 		return err
 	}
@@ -105,5 +105,5 @@ func (st *Store) reportPulled(ctx context.Context, s *stack) (filled bool, err e
 	if bottom < 0 { // the export
 		return false, nil
 	}
-	return true, st.cfg.Compute.VolumeFilled(context.WithoutCancel(ctx), s.Volume, s.numbers[0], s.numbers[bottom])
+	return true, st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), s.Volume, s.numbers[0], s.numbers[bottom])
 }

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/replica"
@@ -42,7 +42,7 @@ func (st *Store) allSets() map[string]*replica.Set {
 }
 
 // mirrorOf returns the set of a mirrored volume of this host.
-func (st *Store) mirrorOf(ctx context.Context, v *compute.Volume) (*replica.Set, error) {
+func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*replica.Set, error) {
 	if set := st.openSet(v.ID); set != nil {
 		return set, nil
 	}
@@ -66,7 +66,7 @@ func (st *Store) mirrorOf(ctx context.Context, v *compute.Volume) (*replica.Set,
 	return st.sets[v.ID], nil
 }
 
-func (st *Store) newSet(v *compute.Volume) *replica.Set {
+func (st *Store) newSet(v *records.Volume) *replica.Set {
 	return replica.NewSet(st.mirrorFiles(v.ID), func(ctx context.Context) error {
 		now, err := st.reporter.own(ctx, v.Account, v.ID)
 		if err != nil {
@@ -76,9 +76,9 @@ func (st *Store) newSet(v *compute.Volume) *replica.Set {
 			return err
 		}
 		if now.Protected() {
-			st.log.Warn("a volume goes on without its mirror until that is in sync again", "volume", v.ID, "mirror", now.Second)
+			st.log.Warn("a volume goes on without its mirror until that is in sync again", "volume", v.ID, "mirror", now.MirrorHost)
 		}
-		return st.cfg.Compute.CopyStale(ctx, now)
+		return st.cfg.Compute.Hosting.MarkMirrorStale(ctx, now)
 	})
 }
 
@@ -94,12 +94,12 @@ func (st *Store) closeMirror(id string) {
 }
 
 // callMirrorHost connects to [Store.ServeMirror] on the mirror host of a volume.
-func (st *Store) callMirrorHost(ctx context.Context, v *compute.Volume) (*peer.Conn, error) {
-	return st.cfg.Call(ctx, v.Second, MethodMirror, peer.Message{}.Bytes([]byte(v.Account)).Bytes([]byte(v.ID)).Uint(uint64(v.Turn)))
+func (st *Store) callMirrorHost(ctx context.Context, v *records.Volume) (*peer.Conn, error) {
+	return st.cfg.Call(ctx, v.MirrorHost, MethodMirror, peer.Message{}.Bytes([]byte(v.Account)).Bytes([]byte(v.ID)).Uint(uint64(v.PlacementEpoch)))
 }
 
-func (st *Store) syncMirror(ctx context.Context, v *compute.Volume) error {
-	record := func(ctx context.Context) error { return st.cfg.Compute.CopyInSync(ctx, v) }
+func (st *Store) syncMirror(ctx context.Context, v *records.Volume) error {
+	record := func(ctx context.Context) error { return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v) }
 	set, err := st.mirrorOf(ctx, v)
 	if err != nil || v.InSync && set.InSync() {
 		return err
@@ -113,7 +113,7 @@ func (st *Store) syncMirror(ctx context.Context, v *compute.Volume) error {
 		return err
 	}
 	if err = set.Sync(ctx, c, nil, record); err == nil {
-		st.log.Info("the mirror of a volume is in sync", "volume", v.ID, "mirror", v.Second)
+		st.log.Info("the mirror of a volume is in sync", "volume", v.ID, "mirror", v.MirrorHost)
 	}
 	return err
 }
@@ -156,16 +156,16 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 }
 
 // expectedMirror returns a volume if the store says that a host is to send it here.
-func (st *Store) expectedMirror(ctx context.Context, from, account, id string, epoch uint64) (*compute.Volume, error) {
-	v, err := st.cfg.Compute.Volume(ctx, account, id)
-	if err == nil && (v.Host != from || v.Second != st.cfg.Host || uint64(v.Turn) != epoch) {
+func (st *Store) expectedMirror(ctx context.Context, from, account, id string, epoch uint64) (*records.Volume, error) {
+	v, err := st.cfg.Compute.Hosting.Volume(ctx, account, id)
+	if err == nil && (v.Host != from || v.MirrorHost != st.cfg.Host || uint64(v.PlacementEpoch) != epoch) {
 		err = fmt.Errorf("agent: no mirror of %s is expected from %s", id, from)
 	}
 	return v, err
 }
 
 // standBy fetches the image below a mirror, so that a recovery need not wait for it. A mirror needs no key.
-func (st *Store) standBy(ctx context.Context, v *compute.Volume) {
+func (st *Store) standBy(ctx context.Context, v *records.Volume) {
 	err := st.ForgetKeys(ctx, v.Account, v.ID)
 	if _, fetched := st.backingOf(ctx, v); errors.Join(err, fetched) != nil && ctx.Err() == nil {
 		st.log.Warn("a mirror is not prepared for a recovery", "volume", v.ID, "err", errors.Join(err, fetched))

@@ -12,13 +12,13 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/chunk"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 	"github.com/aureole-cloud/aureole/storage/replica"
 )
 
-func (st *Store) prepareFreeze(ctx context.Context, v *compute.Volume) (*hypervisor.Disk, error) {
+func (st *Store) prepareFreeze(ctx context.Context, v *records.Volume) (*hypervisor.Disk, error) {
 	if v.MultiAttach { // the volume stays detached until it is stored
 		return nil, nil
 	}
@@ -37,14 +37,14 @@ func (st *Store) prepareFreeze(ctx context.Context, v *compute.Volume) (*hypervi
 
 // storeSnapshot stores the layers below a freeze. It needs no lock: only Controller.reconcileSnapshots changes frozen
 // layers.
-func (st *Store) storeSnapshot(ctx context.Context, s *stack, f compute.Freeze) error {
+func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) error {
 	d := s.disk(0)
 	switch {
 	case s.MultiAttach:
 	case f.Layer > s.Bottom && slices.Contains(s.numbers, f.Layer):
 		d = s.disk(s.from(f.Layer))
 	default:
-		return st.cfg.Compute.FailSnapshot(ctx, f.Snapshot, errLost.Msg)
+		return st.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, errLost.Msg)
 	}
 	d.ReadOnly = true
 	// Layers are merged from the bottom up. So if the one that the last snapshot began is there, the layers from that
@@ -53,7 +53,7 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f compute.Freeze) 
 	if s.Last.Layer > s.Bottom && slices.Contains(s.numbers, s.Last.Layer) {
 		parent = s.Last.Snapshot
 	}
-	err := st.cfg.Compute.StoreSnapshot(ctx, f.Snapshot, parent, func(changed bool) (b compute.Blocks, err error) {
+	err := st.reporter.uploadSnapshot(ctx, f.Snapshot, parent, func(changed bool) (b chunk.Source, err error) {
 		layers := 0
 		if changed {
 			layers = s.from(s.Last.Layer) - s.from(f.Layer)
@@ -66,8 +66,8 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f compute.Freeze) 
 		}
 		return b, err
 	})
-	if errors.Is(err, syscall.EIO) && s.Stalled != "" {
-		return st.cfg.Compute.FailSnapshot(ctx, f.Snapshot, s.Stalled)
+	if errors.Is(err, syscall.EIO) && s.FillError != "" {
+		return st.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, s.FillError)
 	}
 	return err
 }

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
@@ -20,7 +20,7 @@ const (
 
 // send sends a volume without a mirror to its mirror host, except the files named in sent. It calls inSync once the
 // other host has all that was written before the call.
-func (st *Store) send(ctx context.Context, v *compute.Volume, sent []string, inSync func(context.Context) error) error {
+func (st *Store) send(ctx context.Context, v *records.Volume, sent []string, inSync func(context.Context) error) error {
 	set := st.newSet(v)
 	defer set.Close()
 	c, err := st.callMirrorHost(ctx, v)
@@ -30,11 +30,11 @@ func (st *Store) send(ctx context.Context, v *compute.Volume, sent []string, inS
 	return set.Sync(ctx, c, sent, inSync)
 }
 
-func (st *Store) sendFinal(ctx context.Context, v *compute.Volume, sent []string) error {
-	return st.send(ctx, v, sent, func(ctx context.Context) error { return st.cfg.Compute.CopyInSync(ctx, v) })
+func (st *Store) sendFinal(ctx context.Context, v *records.Volume, sent []string) error {
+	return st.send(ctx, v, sent, func(ctx context.Context) error { return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v) })
 }
 
-func (st *Store) sendDetached(ctx context.Context, v *compute.Volume) error {
+func (st *Store) sendDetached(ctx context.Context, v *records.Volume) error {
 	if err := st.transfers.Acquire(ctx, 1); err != nil {
 		return err
 	}
@@ -44,7 +44,7 @@ func (st *Store) sendDetached(ctx context.Context, v *compute.Volume) error {
 
 // SendFrozen sends all of a volume in use except a small top layer, and returns the names of the files that will not
 // change. The caller holds the volume's lock.
-func (st *Store) SendFrozen(ctx context.Context, v *compute.Volume) (frozen []string, err error) {
+func (st *Store) SendFrozen(ctx context.Context, v *records.Volume) (frozen []string, err error) {
 	for range maxRounds {
 		s, err := st.freezeForMigration(ctx, v)
 		if err != nil {
@@ -66,12 +66,12 @@ func (st *Store) SendFrozen(ctx context.Context, v *compute.Volume) (frozen []st
 
 // freezeForMigration lets a VM write a volume in a new layer. That also ends a merge, which would change the lower
 // ones.
-func (st *Store) freezeForMigration(ctx context.Context, v *compute.Volume) (*stack, error) {
+func (st *Store) freezeForMigration(ctx context.Context, v *records.Volume) (*stack, error) {
 	s, err := st.open(ctx, v.Account, v.ID)
 	if err != nil {
 		return nil, err
 	}
-	n, err := st.cfg.Compute.NextLayer(ctx, v)
+	n, err := st.cfg.Compute.Hosting.NextLayer(ctx, v)
 	if err != nil {
 		return nil, err
 	} else if n == 0 {
@@ -83,13 +83,13 @@ func (st *Store) freezeForMigration(ctx context.Context, v *compute.Volume) (*st
 	if _, err := st.inUse(ctx, s, 0); err != nil {
 		return nil, err
 	}
-	return s, st.cfg.Compute.LayerAdded(ctx, v, n)
+	return s, st.cfg.Compute.Hosting.LayerAdded(ctx, v, n)
 }
 
 // Arriving returns a volume of another host as a disk for the VM that is migrating here. The volume's files may be
 // exported until ForgetArriving is called.
 func (st *Store) Arriving(ctx context.Context, account, id string) (*hypervisor.Disk, error) {
-	v, err := st.cfg.Compute.Volume(ctx, account, id)
+	v, err := st.cfg.Compute.Hosting.Volume(ctx, account, id)
 	if err != nil {
 		return nil, err
 	}

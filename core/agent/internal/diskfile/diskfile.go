@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
@@ -20,9 +20,9 @@ import (
 // of the three separately. A transfer takes some 20 MiB of memory.
 const MaxTransfers = 4
 
-// Snapshots reads the content of snapshots. *compute.Service implements it.
+// Snapshots reads the content of snapshots. *snapshot.Service implements it.
 type Snapshots interface {
-	Restore(ctx context.Context, from *compute.Content, disk io.WriterAt) error
+	Restore(ctx context.Context, from *records.Content, disk io.WriterAt) error
 }
 
 // Creator creates disk files. It is safe for concurrent use.
@@ -37,7 +37,7 @@ func NewCreator(snapshots Snapshots, parallel int) *Creator {
 }
 
 // Create makes a disk file, with the content of a snapshot unless from is nil.
-func (c *Creator) Create(ctx context.Context, d *hypervisor.Disk, sizeGiB int, from *compute.Content) error {
+func (c *Creator) Create(ctx context.Context, d *hypervisor.Disk, sizeGiB int, from *records.Content) error {
 	slots := c.creates
 	if from != nil {
 		slots = c.restores

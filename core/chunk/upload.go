@@ -1,0 +1,43 @@
+package chunk
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+)
+
+// Source is an open disk and the list of its blocks that are to be stored, as [Store.Import] takes them.
+type Source struct {
+	Disk interface {
+		io.ReaderAt
+		io.Closer
+	}
+	List iter.Seq2[int64, bool]
+}
+
+// Upload creates the open map id and writes the blocks of a disk to it. parent, which may be empty, is the map of an
+// earlier state of the same disk. If that map still exists, open is told that the blocks changed since then are enough.
+// A nil open stands for a disk of zeros. Upload can be repeated after an error, and then stores only what is missing.
+func (s *Store) Upload(ctx context.Context, id, parent string, k Key, progress func(percent int) error,
+	open func(changedOnly bool) (Source, error),
+) error {
+	err := s.Create(ctx, id, parent)
+	if errors.Is(err, ErrNoMap) {
+		if err = s.Delete(ctx, id); err == nil { // the map may have some of the parent's blocks
+			parent, err = "", s.Create(ctx, id, "")
+		}
+	}
+	if err != nil || open == nil {
+		return err
+	}
+	source, err := open(parent != "")
+	if err != nil {
+		return err
+	}
+	err = s.Import(ctx, id, k, source.Disk, source.List, progress)
+	if err == nil && parent != "" {
+		err = s.Repair(ctx, id, k, source.Disk)
+	}
+	return errors.Join(err, source.Disk.Close())
+}

@@ -1,0 +1,129 @@
+// Package controlplane opens the services of core/compute on one store, and runs their controllers on the node that is
+// the coordinator of its cluster.
+//
+// It guarantees that all services share one cache of records, and that no controller runs after [Services.Close]. It
+// only wires, and knows no rule about instances, volumes, snapshots or images.
+package controlplane
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/chunk"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/diskfile"
+	"github.com/aureole-cloud/aureole/core/compute/hosting"
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/recyclebin"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/compute/volumekey"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Config holds what the services need. The packages that use the fields describe them.
+type Config struct {
+	Store   kv.Store
+	Network *network.Service
+	IAM     *iam.Service
+	KMS     *kms.Service // for encrypted volumes
+
+	// See [compute.Config].
+	Types      func(name string) (compute.InstanceType, bool)
+	Keys       func(v kv.View, account, name string) (compute.KeyPair, error)
+	Console    func(ctx context.Context, host, instance string, most int) (compute.Console, error)
+	Screenshot func(ctx context.Context, host, instance string, wake bool) ([]byte, error)
+	Visible    time.Duration // 0 means an hour
+
+	// See [records.Config].
+	Quotas       records.Quotas // the zero value means records.DefaultQuotas
+	Disabled     func() string
+	Unresponsive func(host string) bool
+
+	// See [image.Config].
+	Objects   diskfile.Objects
+	Upload    image.Uploader
+	Inspector diskfile.Inspector
+	Scratch   string
+
+	Logger      *slog.Logger        // nil discards the log
+	Controllers *controller.Metrics // nil counts nothing
+}
+
+// Services are the parts of the control plane of EC2. Close them before their store.
+type Services struct {
+	Records    *records.Store
+	Instances  *compute.Service // and volumes and placement groups
+	Snapshots  *snapshot.Service
+	Images     *image.Service
+	RecycleBin *recyclebin.Service
+	Hosting    *hosting.Service
+	VolumeKeys *volumekey.Service
+	Chunks     *chunk.Store
+
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+// Open returns the services and starts their controllers. These also resume the work that a crash interrupted.
+func Open(ctx context.Context, c Config) (_ *Services, err error) {
+	if c.Store == nil || c.Network == nil || c.Types == nil || c.Keys == nil || c.Objects == nil || c.IAM == nil {
+		return nil, errors.New("controlplane: Store, Network, IAM, Types, Keys and Objects are required")
+	}
+	log := cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
+	visible, scratch := cmp.Or(c.Visible, time.Hour), diskfile.Scratch(c.Scratch)
+	quotas := cmp.Or(c.Quotas, records.DefaultQuotas())
+	quotas.Volumes = cmp.Or(quotas.Volumes, records.DefaultQuotas().Volumes)
+
+	s := &Services{VolumeKeys: volumekey.New(volumekey.Config{IAM: c.IAM, KMS: c.KMS})}
+	s.Records = records.NewStore(records.Config{
+		Store: c.Store, Network: c.Network, Quotas: quotas, Disabled: c.Disabled, Unresponsive: c.Unresponsive,
+	})
+	if s.Chunks, err = chunk.New(c.Store, c.Objects); err != nil {
+		return nil, err
+	}
+	s.Instances, err = compute.Open(ctx, compute.Config{
+		Records: s.Records, VolumeKeys: s.VolumeKeys, Types: c.Types, Keys: c.Keys, Console: c.Console,
+		Screenshot: c.Screenshot, Visible: visible, Logger: log,
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.Snapshots = snapshot.New(snapshot.Config{
+		Records: s.Records, Keys: s.VolumeKeys, Chunks: s.Chunks, Objects: c.Objects, Inspector: c.Inspector,
+		Scratch: scratch, Logger: log,
+	})
+	s.Images = image.New(image.Config{
+		Records: s.Records, Compute: s.Instances, Snapshots: s.Snapshots, Keys: s.VolumeKeys, IAM: c.IAM,
+		Objects: c.Objects, Upload: c.Upload, Inspector: c.Inspector, Scratch: scratch, Visible: visible, Logger: log,
+	})
+	s.RecycleBin = recyclebin.New(recyclebin.Config{Records: s.Records, Images: s.Images, Logger: log})
+	s.Hosting = hosting.New(hosting.Config{Records: s.Records, Snapshots: s.Snapshots, Logger: log})
+
+	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.running.Go(func() {
+		kv.Coordinate(ctx, c.Store, func(term context.Context) { s.runControllers(term, c.Controllers) })
+	})
+	return s, nil
+}
+
+// runControllers runs all controllers until ctx is done.
+func (s *Services) runControllers(ctx context.Context, m *controller.Metrics) {
+	controller.RunAll(ctx, slices.Concat(s.Instances.Controllers(m), s.Snapshots.Controllers(m), s.Images.Controllers(m),
+		s.RecycleBin.Controllers(m), s.Hosting.Controllers(m))...)
+}
+
+// Close stops the controllers and waits until they have ended. The instances keep running.
+func (s *Services) Close() {
+	s.stop()
+	s.running.Wait()
+}

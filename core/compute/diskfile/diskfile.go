@@ -1,0 +1,102 @@
+package diskfile
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/aureole-cloud/aureole/core/chunk"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// Objects gives access to S3: to a bucket of the system, which holds the images, and to the buckets of users, for imports.
+type Objects interface {
+	// Put stores an object of the system's bucket, durably.
+	Put(ctx context.Context, key string, body io.Reader, size int64) error
+	// Get opens an object of the system's bucket.
+	Get(ctx context.Context, key string) (body io.ReadCloser, size int64, err error)
+	// Delete removes an object of the system's bucket. It is no error if there is none.
+	Delete(ctx context.Context, key string) error
+	// Open opens an object of a user's bucket with the permissions of who.
+	Open(ctx context.Context, who iam.Principal, bucket, key string) (body io.ReadCloser, size int64, err error)
+}
+
+// Inspector examines and converts the files of disk images. The server in cmd implements it with the tools of the
+// hypervisor.
+type Inspector interface {
+	// Inspect returns the format and the virtual size of the disk image in a local file. It returns a DiskError if
+	// machines cannot run from the image.
+	Inspect(ctx context.Context, path string) (format string, virtual int64, err error)
+	// Convert writes the disk image from to the file to, compactly and in a format that machines run from. It returns that
+	// format.
+	Convert(ctx context.Context, from, to string) (format string, err error)
+	// Open opens a disk image that machines run from, for the blocks that hold data.
+	Open(ctx context.Context, path string) (chunk.Source, error)
+	// Pack converts the disk image from, whose format is have, to a file of the format want: qcow2, raw, vmdk or vhd.
+	Pack(ctx context.Context, from, have, to, want string) error
+}
+
+// Scratch is the directory for disk images while they are converted.
+type Scratch string
+
+// Path returns the path of a temporary file. It creates the directory if necessary.
+func (s Scratch) Path(name string) (string, error) {
+	path := filepath.Join(string(s), name)
+	if err := os.MkdirAll(string(s), 0o700); err != nil {
+		return path, fmt.Errorf("diskfile: creating the scratch directory: %w", err)
+	}
+	return path, nil
+}
+
+// WriteTemp writes body to a temporary file and returns its path, also if there is an error, so that the caller can remove
+// it.
+func (s Scratch) WriteTemp(ctx context.Context, name string, body io.Reader) (string, error) {
+	path, err := s.Path(name)
+	if err != nil {
+		return path, err
+	}
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
+	if err != nil {
+		return path, fmt.Errorf("diskfile: creating a temporary file: %w", err)
+	}
+	size, err := io.Copy(sparse{f}, ContextReader(ctx, body))
+	return path, errors.Join(err, f.Truncate(size), f.Close())
+}
+
+// Remove removes a file. A file that does not exist is no error.
+func Remove(path string) error {
+	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+// ContextReader returns a reader that fails once ctx is done.
+func ContextReader(ctx context.Context, r io.Reader) io.Reader { return &contextReader{ctx, r} }
+
+type contextReader struct {
+	ctx context.Context
+	r   io.Reader
+}
+
+func (c *contextReader) Read(p []byte) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return c.r.Read(p)
+}
+
+// sparse writes to a file and leaves holes for zeros. The caller sets the file's size at the end.
+type sparse struct{ f *os.File }
+
+func (s sparse) Write(p []byte) (int, error) {
+	if bytes.Count(p, []byte{0}) < len(p) {
+		return s.f.Write(p)
+	}
+	_, err := s.f.Seek(int64(len(p)), io.SeekCurrent)
+	return len(p), err
+}

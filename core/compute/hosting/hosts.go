@@ -1,0 +1,113 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// SetHost stores the capacity and the state of a host. It returns what was stored before, with an empty ID if the host is
+// new. A stored BootID stays until [Service.HostBooted].
+func (s *Service) SetHost(ctx context.Context, h records.Host) (before records.Host, err error) {
+	if h.ID == "" || strings.ContainsAny(h.ID, "/\x00") {
+		return records.Host{}, fmt.Errorf("compute: host id %q", h.ID)
+	}
+	err = s.store.Update(ctx, "compute.SetHost", func(v kv.View, b *kv.Batch) error {
+		before = records.Host{}
+		row := records.HostRow(h.ID)
+		val, err := v.Get(row)
+		switch {
+		case err == nil:
+			if err := records.Schema.Decode(val.Data, &before); err != nil {
+				return err
+			}
+		case !errors.Is(err, kv.ErrNotFound):
+			return err
+		}
+		h := h
+		h.Cordoned, h.Draining, h.Removed, h.Drained, h.Lost = before.Cordoned, before.Draining, before.Removed, before.Drained, before.Lost
+		h.BootID = cmp.Or(before.BootID, h.BootID)
+		if before.State == records.HostLost {
+			h.State = records.HostLost
+		}
+		if reflect.DeepEqual(before, h) {
+			return nil
+		}
+		b.IfRevision(row, val.Revision)
+		b.Put(row, records.Schema.Encode(&h))
+		return nil
+	})
+	return before, err
+}
+
+// changeHost changes the record of a host, if there is one.
+func (s *Service) changeHost(ctx context.Context, id string, f func(*records.Host)) error {
+	return s.store.Update(ctx, "compute.SetHost", func(v kv.View, b *kv.Batch) error {
+		var h records.Host
+		rev, err := records.Get(v, records.HostRow(id), &h)
+		if err != nil {
+			return records.IgnoreNotFound(err)
+		}
+		before := h
+		if f(&h); !reflect.DeepEqual(before, h) {
+			b.IfRevision(records.HostRow(id), rev)
+			b.Put(records.HostRow(id), records.Schema.Encode(&h))
+		}
+		return nil
+	})
+}
+
+// HostBooted records that a host has started the instances again that ran before its boot.
+func (s *Service) HostBooted(ctx context.Context, id, bootID string) error {
+	return s.changeHost(ctx, id, func(h *records.Host) { h.BootID = bootID })
+}
+
+// CordonHost says whether a host is closed for further instances. It ends a drain; moves that have begun go on.
+func (s *Service) CordonHost(ctx context.Context, id string, closed bool) error {
+	return s.changeHost(ctx, id, func(h *records.Host) { h.Cordoned, h.Draining = closed, false })
+}
+
+// DrainHost makes the instances of a host leave it. With again, moves that have failed are tried once more.
+func (s *Service) DrainHost(ctx context.Context, id string, again bool) error {
+	return s.changeHost(ctx, id, func(h *records.Host) {
+		if again || !h.Draining {
+			h.Cordoned, h.Draining, h.Drained = true, true, max(records.Millis(time.Now()), h.Drained+1)
+		}
+	})
+}
+
+// RemoveHost says that a host is off for good. Once its lease has ended, instances that cannot be recovered are stopped.
+func (s *Service) RemoveHost(ctx context.Context, id string) error {
+	return s.changeHost(ctx, id, func(h *records.Host) { h.Removed, h.Address = true, "" })
+}
+
+// Host returns one host.
+func (s *Service) Host(ctx context.Context, id string) (h *records.HostUsage, err error) {
+	err = s.store.View(ctx, func(v kv.View) (err error) {
+		h, err = records.GetHost(v, id)
+		return err
+	})
+	return h, err
+}
+
+// Hosts returns all hosts, also removed ones, in the order of their ids.
+func (s *Service) Hosts(ctx context.Context) (all []records.HostUsage, err error) {
+	err = s.store.View(ctx, func(v kv.View) error {
+		return records.Scan(v, records.HostPrefix, func(_ []byte, listed *records.Host) error {
+			h, err := records.GetHost(v, listed.ID)
+			if err == nil {
+				all = append(all, *h)
+			}
+			return err
+		})
+	})
+	return all, controlstore.Failed("compute.Hosts", err)
+}

@@ -1,0 +1,120 @@
+package hosting
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/placement"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A host of a cluster holds a lease by writing its row again and again. It counts the length from before it sends the commit,
+// the coordinator from after it has seen it, and a quarter longer. No two clocks are compared. A host that never had a lease,
+// such as a single machine, is never lost.
+
+// hostTick is how often the coordinator looks at the hosts, and idleTick how often while none has a lease.
+const hostTick, idleTick = 500 * time.Millisecond, 5 * time.Second
+
+// RenewLease promises that no instance is taken from a host for length, counted from the call. Unless shorten is set, a
+// longer length of the last renewal is kept.
+func (s *Service) RenewLease(ctx context.Context, host string, length time.Duration, shorten bool) error {
+	next := records.HostLease{Millis: length.Milliseconds()}
+	if !shorten {
+		err := s.store.View(ctx, func(v kv.View) error {
+			var last records.HostLease
+			_, err := records.Get(v, records.LeaseRow(host), &last)
+			next.Millis = max(next.Millis, last.Millis)
+			return records.IgnoreNotFound(err)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	var b kv.Batch
+	b.Put(records.LeaseRow(host), records.Schema.Encode(&next))
+	b.Delete(records.LeaseRow("")) // a full store takes small batches that delete
+	err := s.store.Commit(ctx, &b)
+	return err
+}
+
+// leaseMonitor ends the host leases that are not renewed. It belongs to one term of the coordinator.
+type leaseMonitor struct {
+	store    *records.Store
+	log      *slog.Logger
+	list     func(context.Context) ([]records.HostUsage, error)
+	checked  time.Time                // the last call of reconcile
+	revision map[string]kv.Index      // by host: the last renewal that was observed
+	silent   map[string]time.Duration // by host: for how long that renewal has been the last
+}
+
+func (s *Service) newLeaseMonitor() *leaseMonitor {
+	return &leaseMonitor{
+		store: s.store, log: s.log, list: s.Hosts, checked: time.Now(),
+		revision: map[string]kv.Index{}, silent: map[string]time.Duration{},
+	}
+}
+
+// reconcile marks the hosts as lost that have not renewed their lease for its length and a quarter.
+func (m *leaseMonitor) reconcile(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
+	hosts, err := m.list(ctx)
+	if err != nil {
+		return controller.Result{}, err
+	}
+	// A long step counts as a short step: the clock may have jumped, or the hosts could not reach the store either.
+	step := min(time.Since(m.checked), 2*hostTick)
+	m.checked = time.Now()
+	for _, h := range hosts {
+		if m.silent[h.ID] += step; m.revision[h.ID] != h.LeaseRevision {
+			m.revision[h.ID], m.silent[h.ID] = h.LeaseRevision, 0
+		}
+		if h.Lease == 0 && !h.Removed || h.Expired || m.silent[h.ID] < h.Lease+h.Lease/4 {
+			continue
+		}
+		h.State, h.Problem, h.Lost = records.HostLost, "", max(records.Millis(m.checked), h.Lost+1)
+		var b kv.Batch
+		h.RequireUnchanged(&b)
+		b.Put(records.HostRow(h.ID), records.Schema.Encode(&h.Host))
+		expired := records.HostLease{Millis: h.Lease.Milliseconds(), Expired: true}
+		b.Put(records.LeaseRow(h.ID), records.Schema.Encode(&expired))
+		if err := m.store.Commit(ctx, &b); err == nil { // otherwise the next call tries again
+			m.log.Warn("a host is lost: its lease has ended", "host", h.ID, "address", h.Address)
+		}
+	}
+	if len(hosts) == 0 || len(hosts) == 1 && hosts[0].Lease == 0 {
+		return controller.Result{AgainAfter: idleTick}, nil
+	}
+	return controller.Result{AgainAfter: hostTick}, nil
+}
+
+// SetHostState makes a host up, or down with a problem. It does nothing if the lease was over when seen was read, or has ended
+// since: a host that was lost must first end the machines that were taken from it.
+func (s *Service) SetHostState(ctx context.Context, seen *records.HostUsage, problem string) error {
+	return s.changeHost(ctx, seen.ID, func(h *records.Host) {
+		if seen.Expired || h.Lost != seen.Lost {
+			return
+		}
+		if h.State, h.Problem = records.HostUp, problem; problem != "" {
+			h.State = records.HostDown
+		}
+	})
+}
+
+// NeedFence returns those of the instances that are fenced, or could be recovered on another host if they were.
+func (s *Service) NeedFence(ctx context.Context, instances ...*records.Instance) (need []*records.Instance, err error) {
+	err = s.store.View(ctx, func(v kv.View) error {
+		for _, i := range instances {
+			mirrored, err := placement.AllMirrored(s.store.Begin(v, new(kv.Batch), i.Account), i)
+			if err := records.IgnoreNotFound(err); err != nil {
+				return err
+			}
+			if i.Fenced || mirrored && !i.NoRecovery {
+				need = append(need, i)
+			}
+		}
+		return nil
+	})
+	return need, err
+}

@@ -1,0 +1,130 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/compute/placement"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// A move begins when a commit sets MoveTo and reserves room there. The host that has the instance copies it, and calls
+// FinishMove or FailMove. The guest may run only on Host, so never on both.
+
+// maxMoves is how many instances leave a draining host at a time.
+const maxMoves = 2
+
+// updateInstance calls f with an instance as it is now, unless it was started or moved since it was seen.
+func (s *Service) updateInstance(ctx context.Context, seen *records.Instance, f func(*records.Tx, *records.Instance) (changed bool, err error)) error {
+	return s.store.Update(ctx, "compute.Move", func(v kv.View, b *kv.Batch) error {
+		i, rev, err := records.GetInstance(v, seen.Account, seen.ID)
+		if err != nil || i.Host != seen.Host || i.Boot != seen.Boot || i.MoveTo != seen.MoveTo || i.MoveNumber != seen.MoveNumber {
+			return records.IgnoreNotFound(err)
+		}
+		before, tx := *i, s.store.Begin(v, b, i.Account)
+		if changed, err := f(tx, i); err != nil || !changed {
+			return err
+		}
+		if err := tx.PutInstance(&before, rev, i); err != nil {
+			return err
+		}
+		return tx.Finish()
+	})
+}
+
+// drain begins the next moves from a host.
+func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
+	all, err := s.InstancesOn(ctx, h.ID)
+	staying := slices.DeleteFunc(slices.Clone(all), func(i *records.Instance) bool { return i.MoveTo != "" })
+	moving := len(all) - len(staying)
+	for _, i := range staying {
+		if moving >= maxMoves || i.FailedDrain == h.Drained {
+			continue
+		}
+		err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
+			if i.State != records.Running && i.State != records.Stopped || i.Imaging != "" || slices.ContainsFunc(i.Disks, func(d records.Disk) bool { return d.State != "" }) {
+				return false, nil
+			}
+			why, err := placement.BeginMove(tx, i)
+			if why == "" {
+				moving++
+			}
+			changed := why == "" || why != i.MoveError
+			i.MoveError = why
+			return changed, err
+		}))
+	}
+	return errors.Join(err, s.store.Update(ctx, "compute.Drain", func(v kv.View, b *kv.Batch) error {
+		return drainVolumes(s.store.Begin(v, b, ""), h.ID)
+	}))
+}
+
+// FinishMove gives an instance to the host that it moves to. It does nothing if the move was cancelled since the instance was
+// seen, and cancels it if the instance has other volumes by now.
+func (s *Service) FinishMove(ctx context.Context, seen *records.Instance) error {
+	return s.updateInstance(ctx, seen, func(tx *records.Tx, i *records.Instance) (bool, error) {
+		if i.MoveTo == "" {
+			return false, nil
+		}
+		if !slices.EqualFunc(i.Disks, seen.Disks, func(a, b records.Disk) bool { return a.Volume == b.Volume }) {
+			return true, placement.CancelMove(tx, i)
+		}
+		from := i.Host
+		i.Host, i.MoveTo, i.MoveError = i.MoveTo, "", ""
+		return true, placement.MoveVolumes(tx, i, from, i.Host, false)
+	})
+}
+
+// FailMove says that an instance cannot move as it is. A running one is stopped, moved and started, and keeps its addresses.
+// Another one stays where it is until its host is drained again.
+func (s *Service) FailMove(ctx context.Context, seen *records.Instance, why string) error {
+	return s.updateInstance(ctx, seen, func(tx *records.Tx, i *records.Instance) (bool, error) {
+		from, err := records.GetHost(tx.View, i.Host)
+		if err != nil || i.MoveTo == "" {
+			return false, err
+		}
+		if err := tx.LoadHosts(); err != nil {
+			return false, err
+		}
+		i.MoveError = why
+		if to := tx.Host(i.MoveTo); to == nil || !to.Up || to.Unresponsive { // no reason to stop a guest
+			return true, placement.CancelMove(tx, i)
+		}
+		if i.State != records.Running || !from.Draining {
+			i.FailedDrain = from.Drained
+			return true, placement.CancelMove(tx, i)
+		}
+		i.Enter(records.Stopping, tx.Now)
+		i.Desired, i.Restart = records.Stopped, true
+		i.MoveNumber++
+		i.Reason, i.TransitionReason = records.NewReason(records.ReasonScheduledStop, "Stopped for maintenance of its host; it starts again on another one"), records.ReasonScheduledStop
+		return true, nil
+	})
+}
+
+// drainBatch is the most rows that one call of drainVolumes writes, roughly.
+const drainBatch = 300
+
+// RetryMove makes sure that no FinishMove for seen takes effect from now on.
+func (s *Service) RetryMove(ctx context.Context, seen *records.Instance) error {
+	return s.updateInstance(ctx, seen, func(_ *records.Tx, i *records.Instance) (bool, error) {
+		i.MoveNumber++
+		return true, nil
+	})
+}
+
+// drainVolumes sends the detached volumes of a host away. The host of a mirrored volume sees to it by itself.
+func drainVolumes(tx *records.Tx, host string) error {
+	return records.Scan(tx.View, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
+		if d.Host != host || d.Instance != "" || d.Mirrored || d.Moving || len(tx.Batch.Ops) > drainBatch {
+			return nil
+		}
+		_, rev, err := records.GetVolume(tx.View, d.Account, d.ID)
+		if err = errors.Join(err, placement.PlaceVolume(tx, d, nil)); err == nil && d.Moving {
+			tx.PutVolume(d, rev)
+		}
+		return err
+	})
+}

@@ -1,0 +1,110 @@
+package hosting
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/compute/placement"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// ReconcileHost does for a lost or draining host what that host cannot do itself. The progress depends on many
+// instances, volumes and other hosts, so it is checked at every tick.
+func (s *Service) ReconcileHost(ctx context.Context, id string) (controller.Result, error) {
+	h, err := s.Host(ctx, id)
+	switch {
+	case err != nil:
+		return controller.Result{}, records.IgnoreNotFound(err)
+	case h.Expired:
+		err = s.reconcileLostHost(ctx, h)
+	case h.Draining && h.State == records.HostUp:
+		err = s.drain(ctx, h)
+	default:
+		return controller.Result{}, nil
+	}
+	return controller.Result{AgainAfter: hostTick}, err
+}
+
+const (
+	hostUnreachable = "The host of the instance does not answer"
+	hostRemoved     = "The host of the instance was lost for good"
+)
+
+// reconcileLostHost recovers the instances of a host whose lease has ended, and cancels the moves to it.
+func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage) error {
+	all, err := s.assigned(ctx, h.ID)
+	if h.Removed { // a host that is only unreachable may still deliver its public addresses
+		nets := s.store.Network()
+		err = errors.Join(err, nets.DropClaims(ctx, h.ID, nets.Claims(h.ID)))
+	}
+	for _, i := range all {
+		switch {
+		case i.Host != h.ID:
+			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) { return true, placement.CancelMove(tx, i) }))
+		case i.State == records.Stopped: // it changes its host when it is started
+		case i.Fenced || h.Removed:
+			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
+				now, err := records.GetHost(tx.View, i.Host)
+				if err != nil || !now.Expired {
+					return false, err
+				}
+				now.RequireUnchanged(tx.Batch)
+				return recoverInstance(tx, i, now)
+			}))
+		case i.State == records.Pending && i.Reason != records.NewReason(records.ReasonInternal, hostUnreachable):
+			err = errors.Join(err, s.Delay(ctx, i.Account, i.ID, i.Boot, hostUnreachable))
+		}
+	}
+	return err
+}
+
+// recoverInstance decides about an instance whose guest is known not to run.
+func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) (changed bool, err error) {
+	switch {
+	case i.Desired == records.Terminated:
+		return observe(tx, i, records.Observation{Kind: records.ObservedGone})
+	case i.Desired == records.Stopped && !i.Restart:
+		return observe(tx, i, records.Observation{Kind: records.ObservedStopped, Boot: i.Boot})
+	}
+	if i.Fenced {
+		if changed, err = placement.TakeOver(tx, i); changed || err != nil {
+			i.Enter(records.Stopped, tx.Now)
+			_, _ = i.Start(tx.Now) // a stopped instance can always start
+			i.Fenced = true
+			i.Reason = records.NewReason(records.ReasonInternal, hostUnreachable+"; the instance is recovered on another one")
+			i.TransitionReason = "Recovered from a failure of its host (" + tx.Now.UTC().Format("2006-01-02 15:04:05") + " GMT)"
+			return true, err
+		}
+	}
+	if !h.Removed {
+		return false, nil
+	}
+	i.Restart, i.MoveTo = false, ""
+	return observe(tx, i, records.Observation{Kind: records.ObservedCrashed, Boot: i.Boot, Text: hostRemoved})
+}
+
+// RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would find no
+// room are left out.
+func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error) {
+	hosts := map[string]string{}
+	return hosts, s.store.View(ctx, func(v kv.View) error {
+		tx := s.store.Begin(v, new(kv.Batch), "")
+		for _, i := range instances {
+			if !i.Fenced && i.State != records.Stopped {
+				continue
+			}
+			to, err := placement.RecoveryHost(tx, i)
+			if records.IgnoreNotFound(err) != nil {
+				return err
+			}
+			free := *i
+			free.Placement = records.Placement{} // a recovery overrides it
+			if to != "" && (i.Desired != records.Running || i.MoveTo == to || placement.Reserve(tx, &free, to, nil) == nil) {
+				hosts[i.ID] = to
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,64 @@
+package hosting
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/controller"
+)
+
+// Config holds what a Service needs.
+type Config struct {
+	Records   *records.Store
+	Snapshots *snapshot.Service
+	Logger    *slog.Logger
+}
+
+// Service is the side of the records that hosts and their coordinator use. It is safe for concurrent use.
+type Service struct {
+	store     *records.Store
+	snapshots *snapshot.Service
+	log       *slog.Logger
+}
+
+// New returns a Service.
+func New(c Config) *Service {
+	return &Service{
+		store:     c.Records,
+		snapshots: c.Snapshots,
+		log:       c.Logger,
+	}
+}
+
+const (
+	// rescueInterval is the longest time between two searches for volumes on lost hosts.
+	rescueInterval = time.Minute
+	// maxHostBackoff is short because one instance that cannot be recovered must not delay the others of its host.
+	maxHostBackoff = 2 * time.Second
+)
+
+// Controllers returns the background work of the package, which one node of a cluster runs for all. Call it again for
+// each term of the coordinator, so that no host lease is counted from an earlier term.
+func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
+	return []func(context.Context){
+		controller.New(controller.Config[controller.Singleton]{
+			Name: "host-leases", Reconcile: s.newLeaseMonitor().reconcile, Logger: s.log, Metrics: metrics,
+			Sources:    []controller.Source[controller.Singleton]{s.store.OnPut(records.HostPrefix)},
+			MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
+		}).Run,
+		controller.New(controller.Config[string]{
+			Name: "hosts", Reconcile: s.ReconcileHost, Logger: s.log, Metrics: metrics,
+			Sources:    []controller.Source[string]{s.store.WatchRows(records.HostPrefix)},
+			MinBackoff: hostTick, MaxBackoff: maxHostBackoff,
+		}).Run,
+		controller.New(controller.Config[controller.Singleton]{
+			Name: "lost-volumes", Reconcile: controller.Job(s.RescueVolumes), Logger: s.log, Metrics: metrics,
+			Sources: []controller.Source[controller.Singleton]{
+				controller.Every(rescueInterval), s.store.OnPut(records.HostPrefix),
+			},
+		}).Run,
+	}
+}

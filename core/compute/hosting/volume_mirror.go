@@ -1,0 +1,157 @@
+package hosting
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/compute/placement"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// PlaceVolume decides which host is to have a copy of a volume, and returns the volume. Its host must have seen that it has the
+// files: a former copy is removed.
+func (s *Service) PlaceVolume(ctx context.Context, seen *records.Volume) (*records.Volume, error) {
+	return s.store.UpdateVolumeOnHost(ctx, seen, func(tx *records.Tx, d *records.Volume) (bool, error) {
+		before := *d
+		i, err := tx.InstanceOf(d)
+		if err == nil {
+			err = placement.PlaceVolume(tx, d, i)
+		}
+		return d.PlacementEpoch != before.PlacementEpoch || d.Moving != before.Moving, err
+	})
+}
+
+// MarkMirrorStale records that the copy of a volume must not be used. It always commits, so that no earlier commit of unknown outcome
+// can follow.
+func (s *Service) MarkMirrorStale(ctx context.Context, seen *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(_ *records.Tx, d *records.Volume) (bool, error) {
+		d.InSync = false
+		return true, nil
+	})
+	return err
+}
+
+// MarkMirrorInSync records that the copy on seen.Second is equal to the volume and durable.
+func (s *Service) MarkMirrorInSync(ctx context.Context, seen *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(_ *records.Tx, d *records.Volume) (bool, error) {
+		if d.PlacementEpoch != seen.PlacementEpoch || d.MirrorHost == "" {
+			return false, records.HostsChangedError(d)
+		}
+		d.InSync = true
+		return true, nil
+	})
+	return err
+}
+
+// VolumeMoved hands a volume that is Moving over to the host of its copy.
+func (s *Service) VolumeMoved(ctx context.Context, seen *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(tx *records.Tx, d *records.Volume) (bool, error) {
+		hosts, err := placement.ReadHosts(tx.View)
+		if err != nil {
+			return false, err
+		}
+		if d.PlacementEpoch != seen.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync || d.Deleting || len(d.Pending) > 0 || hosts[d.MirrorHost].State != records.HostUp {
+			return false, records.HostsChangedError(d)
+		}
+		i, err := tx.InstanceOf(d)
+		if err != nil || i != nil && i.Host != d.MirrorHost {
+			return false, cmp.Or(err, records.HostsChangedError(d))
+		}
+		d.PromoteMirror(false)
+		tx.NotifyHost(i)
+		return true, nil
+	})
+	return err
+}
+
+// LayerAdded records that a volume is written in a layer from NextLayer.
+func (s *Service) LayerAdded(ctx context.Context, seen *records.Volume, n uint32) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(_ *records.Tx, d *records.Volume) (bool, error) {
+		d.Top, d.Unmerged = max(d.Top, n), true
+		return true, nil
+	})
+	return err
+}
+
+// RescueVolumes promotes the mirrors of the volumes on lost hosts, except those that are recovered with an instance. It
+// gives up the volumes whose only copy was on a host that is removed.
+func (s *Service) RescueVolumes(ctx context.Context) error {
+	var all, gone []*records.Volume
+	failed := s.store.View(ctx, func(v kv.View) error {
+		hosts, err := placement.ReadHosts(v)
+		if err != nil || len(hosts) < 2 {
+			return err
+		}
+		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
+			if d.Protected() && hosts[d.Host].State == records.HostLost && hosts[d.MirrorHost].State == records.HostUp {
+				all = append(all, d)
+			} else if h := hosts[d.Host]; h.Removed && h.State == records.HostLost && (!d.Protected() || hosts[d.MirrorHost].Removed) {
+				gone = append(gone, d)
+			}
+			return nil
+		})
+	})
+	for _, seen := range all {
+		_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(tx *records.Tx, d *records.Volume) (bool, error) {
+			i, err := tx.InstanceOf(d)
+			if err != nil || i != nil && i.Host == d.Host || !d.Protected() || d.PlacementEpoch != seen.PlacementEpoch {
+				return false, err
+			}
+			d.PromoteMirror(true)
+			tx.NotifyHost(i)
+			return true, nil
+		})
+		if errs.KindOf(err) != errs.Conflict && errs.KindOf(err) != errs.NotFound {
+			failed = errors.Join(failed, err)
+		}
+	}
+	for _, d := range gone {
+		failed = errors.Join(failed, s.abandonVolume(ctx, d))
+	}
+	return failed
+}
+
+// abandonVolume does for a volume what its host will never do.
+func (s *Service) abandonVolume(ctx context.Context, seen *records.Volume) error {
+	const problem = "The host of the volume was lost for good"
+	for _, f := range seen.Pending {
+		if err := s.snapshots.FailSnapshot(ctx, f.Snapshot, problem); err != nil {
+			return err
+		}
+	}
+	if seen.Deleting {
+		return s.VolumeDeleted(ctx, seen.Host, seen.ID)
+	}
+	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(_ *records.Tx, d *records.Volume) (changed bool, _ error) {
+		changed, d.Error, d.Creating, d.InSync = d.Error != problem, problem, false, false
+		return changed, nil
+	})
+	return err
+}
+
+// ObsoleteVolumes returns the volumes whose files a host has to remove, each with a token for [Service.ObsoleteVolumeRemoved].
+func (s *Service) ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error) {
+	all := map[string]kv.Index{}
+	return all, s.store.View(ctx, func(v kv.View) error {
+		it := v.Scan(records.PrefixRange(records.ObsoleteVolumePrefix + host + "/"))
+		for ok := it.First(); ok; ok = it.Next() {
+			id, _ := records.ObsoleteVolumeOn(host, it.Key())
+			all[id] = it.Revision()
+		}
+		return it.Close()
+	})
+}
+
+// ObsoleteVolumeRemoved records that a host has removed the files of a volume that has left it.
+func (s *Service) ObsoleteVolumeRemoved(ctx context.Context, host, id string, token kv.Index) error {
+	var b kv.Batch
+	b.IfRevision(records.ObsoleteVolumeRow(host, id), token)
+	b.Delete(records.ObsoleteVolumeRow(host, id))
+	if err := s.store.Commit(ctx, &b); !errors.Is(err, kv.ErrConditionFailed) {
+		return err
+	}
+	return nil
+}

@@ -1,0 +1,259 @@
+package image
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/diskfile"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// ImageSpec says what image to make.
+type ImageSpec struct {
+	Name         string
+	Description  string
+	Architecture string // empty means x86_64
+	RootName     string // empty means /dev/sda1
+	BootMode     string
+	IMDS         string
+	ENA, SRIOV   bool
+	SizeGiB      int // of the root disk; 0 means the size of the disk image
+	Public       bool
+	Alias        string // of the owner; with amazon, DescribeImages lists it among Amazon's images
+	Cmdline      string // kernel command line, if there is a kernel
+	Tags         tags.Set
+
+	Kernel, RAMDisk string // ids, for RegisterSnapshots
+}
+
+// check validates the fields and fills in defaults.
+func (sp *ImageSpec) check() error {
+	if err := checkImageName(sp.Name); err != nil {
+		return err
+	}
+	switch sp.Architecture {
+	case "":
+		sp.Architecture = "x86_64"
+	case "x86_64", "arm64":
+	default:
+		return records.InvalidValuef("Value (%s) for parameter architecture is invalid. It is x86_64 or arm64.", sp.Architecture)
+	}
+	if sp.RootName == "" {
+		sp.RootName = "/dev/sda1"
+	}
+	switch sp.BootMode {
+	case "", "legacy-bios", "uefi", "uefi-preferred":
+	default:
+		return records.InvalidValuef("Value (%s) for parameter bootMode is invalid.", sp.BootMode)
+	}
+	if sp.IMDS != "" && sp.IMDS != "v2.0" {
+		return records.InvalidValuef("Value (%s) for parameter imdsSupport is invalid. The only value is v2.0.", sp.IMDS)
+	}
+	if len(sp.Description) > records.MaxDescription {
+		return records.InvalidValuef("A description has at most %d characters.", records.MaxDescription)
+	}
+	if sp.SizeGiB < 0 || sp.SizeGiB > compute.MaxDiskGiB {
+		return errs.New(errs.Invalid, records.InvalidDeviceMapping, "Volume of %dGB is outside of 1 to %dGB", sp.SizeGiB, compute.MaxDiskGiB)
+	}
+	return nil
+}
+
+func (sp *ImageSpec) image(account string, now time.Time) *records.Image {
+	return &records.Image{
+		ID: ids.New(ids.Image), Account: account, Name: sp.Name, Description: sp.Description, Architecture: sp.Architecture,
+		State: records.ImagePending, Created: records.Millis(now), RootName: sp.RootName, Snapshot: ids.New(ids.Snapshot), SizeGiB: sp.SizeGiB,
+		BootMode: sp.BootMode, IMDS: sp.IMDS, ENA: sp.ENA, SRIOV: sp.SRIOV, Public: sp.Public, Alias: sp.Alias,
+		Source: records.Source{Cmdline: sp.Cmdline, UEFI: sp.BootMode == "uefi"},
+	}
+}
+
+// Part is one file of an image: its disk, its kernel or its initrd.
+type Part struct {
+	Name string // disk, kernel or initrd
+	Body io.Reader
+}
+
+// AddImage makes an image of the parts that next returns, until next returns io.EOF. If there is a kernel, with or without
+// an initrd, machines boot it directly. If there is no disk, machines get an empty root volume. The image is available
+// when AddImage returns.
+func (s *Service) AddImage(ctx context.Context, account string, sp ImageSpec, next func() (Part, error)) (*records.Image, error) {
+	if err := sp.check(); err != nil {
+		return nil, err
+	}
+	img := sp.image(account, time.Now())
+	if err := s.nameIsFree(ctx, account, sp.Name); err != nil { // an early check, before the upload is read; the commit checks again
+		return nil, err
+	}
+	err := s.storeParts(ctx, img, next)
+	if err == nil {
+		img.State, img.SizeGiB = records.ImageAvailable, max(img.SizeGiB, 1)
+		err = s.store.Update(ctx, "compute.AddImage", func(v kv.View, b *kv.Batch) error {
+			tags.Put(b, account, img.ID, sp.Tags)
+			return addImage(v, b, img)
+		})
+	}
+	if err == nil {
+		return img, nil
+	}
+	if errors.Is(err, kv.ErrUnknownOutcome) {
+		return nil, err
+	}
+	for _, blob := range []records.Blob{img.Source.Disk, img.Source.Kernel, img.Source.Initrd} {
+		if blob.Key != "" {
+			err = errors.Join(err, s.objects.Delete(ctx, blob.Key))
+		}
+	}
+	return nil, err
+}
+
+func (s *Service) storeParts(ctx context.Context, img *records.Image, next func() (Part, error)) error {
+	src := &img.Source
+	for {
+		part, err := next()
+		if errors.Is(err, io.EOF) {
+			break
+		}
+		if err != nil {
+			return err
+		}
+		to := map[string]*records.Blob{"disk": &src.Disk, "kernel": &src.Kernel, "initrd": &src.Initrd}[part.Name]
+		switch {
+		case to == nil || to.Key != "":
+			return records.InvalidValuef("An image has one disk, one kernel and one initrd; '%s' is none of them or comes twice.", part.Name)
+		case part.Name == "disk":
+			u := &unpacked{name: img.ID, most: 1}
+			if err = s.unpack(ctx, u, part.Body); err == nil {
+				_, err = s.convertDisk(ctx, img, u.disks[0], s.storeDisk(ctx, img))
+			}
+			err = errors.Join(err, u.remove())
+		default:
+			*to, err = s.storeFile(ctx, img.ID, part)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	switch {
+	case src.Disk.Key == "" && src.Kernel.Key == "":
+		return errs.New(errs.Invalid, records.MissingParameter, "An image needs a disk or a kernel.")
+	case src.Kernel.Key == "" && (src.Initrd.Key != "" || src.Cmdline != ""):
+		return records.InvalidCombinationf("An initrd and a command line need a kernel.")
+	}
+	return nil
+}
+
+func (s *Service) storeFile(ctx context.Context, id string, part Part) (b records.Blob, err error) {
+	path, err := s.scratch.WriteTemp(ctx, id+"."+part.Name, part.Body)
+	defer func() { err = errors.Join(err, diskfile.Remove(path)) }()
+	if err != nil {
+		return b, err
+	}
+	return s.storeObject(ctx, id+"/"+part.Name, path)
+}
+
+// ImageNamed returns the image of an account with that name, or nil if there is none.
+func (s *Service) ImageNamed(ctx context.Context, account, name string) (img *records.Image, err error) {
+	err = s.store.View(ctx, func(v kv.View) error {
+		img = nil
+		held, err := v.Get(records.ImageNameRow(account, name))
+		if err != nil {
+			return records.IgnoreNotFound(err)
+		}
+		img, _, err = records.GetImage(v, string(held.Data))
+		return err
+	})
+	return img, controlstore.Failed("compute.ImageNamed", err)
+}
+
+func (s *Service) nameIsFree(ctx context.Context, account, name string) error {
+	return s.store.View(ctx, func(v kv.View) error {
+		var b kv.Batch
+		return addImage(v, &b, &records.Image{ID: "ami-", Account: account, Name: name})
+	})
+}
+
+// maxRaw is the size up to which a raw disk is stored as it was uploaded. Larger ones are converted to qcow2, which leaves
+// out zeros: most of a large disk is zeros.
+const maxRaw = 256 << 20
+
+// convertDisk converts the file of a disk image of any known format to a format that machines run from, and calls
+// store with that file. It sets the size and the format of img. It returns the original format.
+func (s *Service) convertDisk(ctx context.Context, img *records.Image, path string, store func(path string) error) (original string, err error) {
+	if s.inspector == nil {
+		return "", &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: "This server cannot look into disk images."}
+	}
+	original, virtual, err := s.inspector.Inspect(ctx, path)
+	if err != nil {
+		return "", diskfile.BadDiskError("used", err)
+	}
+	const gib = 1 << 30
+	need := int((virtual + gib - 1) / gib)
+	if need > compute.MaxDiskGiB {
+		return "", diskfile.BadDiskError("used", &diskfile.DiskError{Text: fmt.Sprintf("its disk has %d GiB, at most %d are possible", need, compute.MaxDiskGiB), Err: errors.New("too large")})
+	}
+	if img.SizeGiB != 0 && img.SizeGiB < need {
+		return "", errs.New(errs.Invalid, records.InvalidDeviceMapping, "Volume of size %dGB is smaller than the disk image, expect size >= %dGB", img.SizeGiB, need)
+	}
+	format := original
+	if format != "qcow2" && (format != "raw" || virtual > maxRaw) {
+		converted := path + ".qcow2"
+		defer func() { err = errors.Join(err, diskfile.Remove(converted)) }()
+		if format, err = s.inspector.Convert(ctx, path, converted); err != nil {
+			return "", diskfile.BadDiskError("converted", err)
+		}
+		path = converted
+	}
+	if img.SizeGiB == 0 {
+		img.SizeGiB = max(need, 1)
+	}
+	img.Source.Format = format
+	return original, store(path)
+}
+
+// storeDisk returns a function that stores a file as the disk of img.
+func (s *Service) storeDisk(ctx context.Context, img *records.Image) func(path string) error {
+	return func(path string) (err error) {
+		img.Source.Disk, err = s.storeObject(ctx, img.ID+"/disk", path)
+		return err
+	}
+}
+
+// storeObject stores a local file as an object of the system's bucket.
+func (s *Service) storeObject(ctx context.Context, key, path string) (records.Blob, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return records.Blob{}, err
+	}
+	defer f.Close()
+	h := sha256.New()
+	size, err := io.Copy(h, diskfile.ContextReader(ctx, f))
+	if err == nil {
+		_, err = f.Seek(0, io.SeekStart)
+	}
+	if err == nil {
+		err = s.objects.Put(ctx, key, f, size)
+	}
+	return records.Blob{Key: key, Size: size, SHA256: hex.EncodeToString(h.Sum(nil))}, err
+}
+
+// splitLocation parses BUCKET/KEY or s3://BUCKET/KEY.
+func splitLocation(s string) (bucket, key string, err error) {
+	bucket, key, ok := strings.Cut(strings.TrimPrefix(s, "s3://"), "/")
+	if !ok || bucket == "" || key == "" {
+		return "", "", records.InvalidValuef("The location '%s' is no S3 object: it must be BUCKET/KEY.", s)
+	}
+	return bucket, key, nil
+}

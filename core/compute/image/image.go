@@ -1,0 +1,354 @@
+package image
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Images returns the images that an account may see, and the tags that this account gave them.
+func (s *Service) Images(ctx context.Context, account string) ([]*records.Image, map[string]tags.Set, error) {
+	var all []*records.Image
+	var tagged map[string]tags.Set
+	err := s.store.View(ctx, func(v kv.View) error {
+		all = nil
+		err := records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error {
+			if img.VisibleTo(account) {
+				all = append(all, img)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		tagged, err = tags.All(v, account, string(ids.Image)+"-")
+		return err
+	})
+	return all, tagged, controlstore.Failed("compute.Images", err)
+}
+
+// Image returns an image if the account may see it.
+func (s *Service) Image(ctx context.Context, account, id string) (*records.Image, error) {
+	var img *records.Image
+	err := s.store.View(ctx, func(v kv.View) (err error) {
+		img, _, err = records.GetImage(v, id)
+		return err
+	})
+	if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
+		return nil, ids.NotFound(ids.Image, id)
+	}
+	return img, controlstore.Failed("compute.Image", err)
+}
+
+// Deregistered returns the images of an account that were deregistered a short while ago, or are still in use or retained.
+func (s *Service) Deregistered(ctx context.Context, account string) (all []*records.Image, err error) {
+	add := func(_ []byte, img *records.Image) error {
+		if img.Account == account && (img.Recycled || img.Deregistered != 0) {
+			all = append(all, img)
+		}
+		return nil
+	}
+	err = s.store.View(ctx, func(v kv.View) error {
+		return errors.Join(records.Scan(v, records.UnusedImagePrefix, add), records.Scan(v, records.ImagePrefix, add))
+	})
+	return all, controlstore.Failed("compute.Deregistered", err)
+}
+
+// changeImage changes an image of an account.
+func (s *Service) changeImage(ctx context.Context, op, account, id string, change func(v kv.View, b *kv.Batch, img *records.Image) error) error {
+	return s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) error {
+		img, rev, err := records.GetImage(v, id)
+		if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
+			return ids.NotFound(ids.Image, id)
+		}
+		if err != nil {
+			return err
+		}
+		if img.Account != account {
+			return errs.New(errs.Denied, "AuthFailure", "Not authorized for image:%s", id).On(id)
+		}
+		b.IfRevision(records.ImageRow(id), rev)
+		return change(v, b, img)
+	})
+}
+
+// Deregister removes an image. Instances that were made from it still run, and can be stopped and started.
+func (s *Service) Deregister(ctx context.Context, account, id string) error {
+	return s.changeImage(ctx, "compute.Deregister", account, id, s.dropImage)
+}
+
+// DeregisterWithSnapshots is like Deregister and deletes the image's snapshots too. It returns for each of them nil, or why
+// it was kept.
+func (s *Service) DeregisterWithSnapshots(ctx context.Context, account, id string, may func(snapshot string) error) (results map[string]error, err error) {
+	err = s.changeImage(ctx, "compute.Deregister", account, id, func(v kv.View, b *kv.Batch, img *records.Image) error {
+		tx := s.store.Begin(v, b, account)
+		results = map[string]error{}
+		for _, m := range img.Disks {
+			if _, seen := results[m.Snapshot]; seen || m.Snapshot == "" {
+				continue
+			}
+			err := may(m.Snapshot)
+			if err == nil {
+				if err = snapshot.Drop(tx, m.Snapshot, id); err != nil && errs.KindOf(err) != errs.Conflict {
+					return err
+				}
+			}
+			results[m.Snapshot] = err
+		}
+		return cmp.Or(s.dropImage(v, b, img), tx.Finish())
+	})
+	return results, err
+}
+
+// dropImage frees the name of an image, and removes the image unless it goes to the Recycle Bin.
+func (s *Service) dropImage(v kv.View, b *kv.Batch, img *records.Image) (err error) {
+	b.Delete(records.ImageNameRow(img.Account, img.Name))
+	if img.State == records.ImageAvailable || img.State == records.ImageDisabled {
+		img.FastLaunch = nil
+		if img.Recycled, err = s.store.Begin(v, b, img.Account).Recycle(img.ID); img.Recycled || err != nil {
+			b.Put(records.ImageRow(img.ID), records.Schema.Encode(img))
+			return err
+		}
+	}
+	return s.Remove(v, b, img)
+}
+
+// Remove removes an image for good. Its objects are deleted once nothing needs them.
+func (s *Service) Remove(v kv.View, b *kv.Batch, img *records.Image) error {
+	b.Delete(records.ImageRow(img.ID))
+	img.Deregistered = records.Millis(time.Now())
+	b.Put(records.UnusedImageRow(img.ID), records.Schema.Encode(img))
+	tags.Delete(b, img.Account, img.ID)
+	if len(img.Disks) == 0 {
+		tags.Delete(b, img.Account, img.Snapshot)
+	}
+	return s.dropImports(v, b, img.ID)
+}
+
+// dropImports cancels the import tasks of an image that is being deregistered.
+func (s *Service) dropImports(v kv.View, b *kv.Batch, image string) error {
+	return records.Scan(v, records.ImportPrefix, func(row []byte, t *records.Import) error {
+		if t.Image == image && t.Status == records.ImportActive {
+			t.End(records.ImportDeleted, "The image was deregistered.", time.Now())
+			b.Put(append([]byte(nil), row...), records.Schema.Encode(t))
+			return s.dropImported(v, b, t)
+		}
+		return nil
+	})
+}
+
+// ImageChange says what ModifyImageAttribute changes. Nil fields stay as they are.
+type ImageChange struct {
+	Description *string
+	IMDS        *string
+	Public      *bool
+	Share       []string // accounts that get launch permission
+	Unshare     []string
+}
+
+// ModifyImage changes attributes of an image.
+func (s *Service) ModifyImage(ctx context.Context, account, id string, c ImageChange) error {
+	if err := snapshot.CheckAccounts(slices.Concat(c.Share, c.Unshare)); err != nil {
+		return err
+	}
+	if c.IMDS != nil && *c.IMDS != "v2.0" {
+		return records.InvalidValuef("Value (%s) for parameter imdsSupport is invalid. The only value is v2.0.", *c.IMDS)
+	}
+	if c.Description != nil && len(*c.Description) > records.MaxDescription {
+		return records.InvalidValuef("A description has at most %d characters.", records.MaxDescription)
+	}
+	return s.changeImage(ctx, "compute.ModifyImage", account, id, func(v kv.View, b *kv.Batch, img *records.Image) error {
+		settings, _, err := records.GetSettings(v, account)
+		switch public := c.Public != nil && *c.Public; {
+		case err != nil:
+			return err
+		case img.State == records.ImageDisabled && (public || len(c.Share) > 0):
+			return errs.New(errs.Conflict, records.ImageUnavailable, "The image ID '%s' is not available: it is %s.", id, img.State).On(id)
+		case public && settings.BlockImages:
+			return errs.New(errs.Invalid, records.OperationNotPermitted, "You can't publicly share this image because block public access for AMIs is enabled for this account.")
+		case public && slices.ContainsFunc(img.Disks, func(m records.Mapping) bool { return m.Encrypted }):
+			return records.Unsupportedf("An image with encrypted snapshots cannot be made public.")
+		case len(c.Share) > 0:
+			if err := img.EachSnapshot(v, func(p *records.Snapshot) error { return s.keys.CheckShareable(ctx, p) }); err != nil {
+				return err
+			}
+		}
+		if c.Description != nil {
+			img.Description = *c.Description
+		}
+		if c.IMDS != nil {
+			img.IMDS = *c.IMDS
+		}
+		if c.Public != nil {
+			img.Public = *c.Public
+		}
+		for _, a := range c.Share {
+			if !slices.Contains(img.Shared, a) {
+				img.Shared = append(img.Shared, a)
+			}
+		}
+		img.Shared = slices.DeleteFunc(img.Shared, func(a string) bool { return slices.Contains(c.Unshare, a) })
+		if len(img.Shared) > maxShared {
+			return errs.New(errs.Limit, "LaunchPermissionLimitExceeded", "An image is shared with at most %d accounts.", maxShared)
+		}
+		b.Put(records.ImageRow(id), records.Schema.Encode(img))
+		return nil
+	})
+}
+
+// ResetLaunchPermission removes all launch permissions, so that only the owner can launch the image.
+func (s *Service) ResetLaunchPermission(ctx context.Context, account, id string) error {
+	return s.changeImage(ctx, "compute.ResetLaunchPermission", account, id, func(_ kv.View, b *kv.Batch, img *records.Image) error {
+		img.Public, img.Shared = false, nil
+		b.Put(records.ImageRow(id), records.Schema.Encode(img))
+		return nil
+	})
+}
+
+const (
+	maxShared    = 1000
+	minImageName = 3
+	maxImageName = 128
+)
+
+// checkImageName applies EC2's rules for names of images.
+func checkImageName(name string) error {
+	const others = "()[] ./-'@_"
+	ok := len(name) >= minImageName && len(name) <= maxImageName && utf8.ValidString(name)
+	for _, r := range name {
+		ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(others, r))
+	}
+	if ok {
+		return nil
+	}
+	return errs.New(errs.Invalid, records.ImageNameMalformed, "AMI names must be between 3 and 128 characters long, and may contain letters, numbers, "+
+		"'(', ')', '[', ']', ' ', '.', '/', '-', '\\'', '@' and '_'")
+}
+
+// addSnapshotImage adds the rows of a new image to a batch.
+func addImage(v kv.View, b *kv.Batch, img *records.Image) error {
+	b.IfAbsent(records.ImageRow(img.ID))
+	b.Put(records.ImageRow(img.ID), records.Schema.Encode(img))
+	return ReserveName(v, b, img)
+}
+
+// ReserveName adds the row that reserves the name of an image in its account. It fails if the name is in use.
+func ReserveName(v kv.View, b *kv.Batch, img *records.Image) error {
+	row := records.ImageNameRow(img.Account, img.Name)
+	held, err := v.Get(row)
+	switch {
+	case err == nil:
+		return errs.New(errs.Exists, records.ImageNameDuplicate, "AMI name %s is already in use by AMI %s", img.Name, held.Data).On(img.Name)
+	case !errors.Is(err, kv.ErrNotFound):
+		return err
+	}
+	b.IfAbsent(row)
+	b.Put(row, []byte(img.ID))
+	return nil
+}
+
+// DeleteUnused deletes the objects of deregistered images that nothing needs any more.
+func (s *Service) DeleteUnused(ctx context.Context) error {
+	var trash []*records.Image
+	var needed map[string]bool
+	err := s.store.View(ctx, func(v kv.View) error {
+		err := records.Scan(v, records.UnusedImagePrefix, func(_ []byte, img *records.Image) error {
+			trash = append(trash, img)
+			return nil
+		})
+		if err == nil && len(trash) > 0 {
+			needed, err = neededBlobs(v)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, img := range trash {
+		kept := time.Since(records.Time(img.Deregistered)) < s.visible // the row, for Deregistered
+		for _, blob := range []records.Blob{img.Source.Disk, img.Source.Kernel, img.Source.Initrd} {
+			switch {
+			case !strings.HasPrefix(blob.Key, img.ID+"/"): // none, or the kernel of the image that it was made from
+			case needed[blob.Key], needed[img.ID]:
+				kept = true
+			default:
+				if err := s.objects.Delete(ctx, blob.Key); err != nil {
+					return err
+				}
+			}
+		}
+		if kept {
+			continue
+		}
+		var b kv.Batch
+		b.Delete(records.UnusedImageRow(img.ID))
+		if err := s.store.Commit(ctx, &b); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// neededBlobs returns the keys of the objects that instances, images and pending copies need, and the ids of the images
+// that volumes lie on.
+func neededBlobs(v kv.View) (map[string]bool, error) {
+	needed := map[string]bool{}
+	add := func(blobs ...records.Blob) error {
+		for _, b := range blobs {
+			needed[b.Key] = true
+		}
+		return nil
+	}
+	return needed, errors.Join(
+		records.Scan(v, records.InstancePrefix, func(_ []byte, i *records.Instance) error {
+			if i.State == records.Terminated {
+				return nil
+			}
+			return add(i.Source.Disk, i.Source.Kernel, i.Source.Initrd)
+		}),
+		records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error { return add(img.Source.Kernel, img.Source.Initrd) }),
+		records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
+			needed[d.Image] = true
+			return nil
+		}),
+		records.Scan(v, records.SnapshotPrefix, func(_ []byte, p *records.Snapshot) error { return add(p.Disk) }))
+}
+
+// AllImages returns the images of all accounts. Hosts use it to keep copies of the image files.
+func (s *Service) AllImages(ctx context.Context) ([]*records.Image, error) {
+	var all []*records.Image
+	err := s.store.View(ctx, func(v kv.View) error {
+		all = nil
+		return records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error {
+			all = append(all, img)
+			return nil
+		})
+	})
+	return all, controlstore.Failed("compute.AllImages", err)
+}
+
+// readableSize returns the size of an object, or an error if who may not read it.
+func (s *Service) readableSize(ctx context.Context, who iam.Principal, bucket, key string) (int64, error) {
+	body, size, err := s.objects.Open(ctx, who, bucket, key)
+	if err != nil {
+		if k := errs.KindOf(err); k == errs.NotFound || k == errs.Denied {
+			return 0, &errs.E{Kind: errs.Invalid, Reason: "InvalidParameter", Resource: key, Err: err,
+				Msg: "The object s3://" + bucket + "/" + key + " does not exist or may not be read."}
+		}
+		return 0, err
+	}
+	return size, body.Close()
+}

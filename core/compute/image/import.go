@@ -1,0 +1,184 @@
+package image
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/idempotency"
+	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Progress of an import, in percent: once the image has been read, and once it has been converted.
+const (
+	ImportFetched   = 40
+	ImportConverted = 70
+)
+
+// Register makes an image of an object in S3. The image is pending until the object has been copied.
+func (s *Service) Register(ctx context.Context, who iam.Principal, sp ImageSpec, location string) (*records.Image, error) {
+	if err := sp.check(); err != nil {
+		return nil, err
+	}
+	bucket, key, err := splitLocation(location)
+	if err != nil {
+		return nil, err
+	}
+	size, err := s.readableSize(ctx, who, bucket, key)
+	if err != nil {
+		return nil, err
+	}
+	img := sp.image(who.AccountID, time.Now())
+	img.Location = bucket + "/" + key
+	return img, s.register(ctx, who, img, records.Location{Bucket: bucket, Key: key, Size: size}, nil, sp.Tags)
+}
+
+// register adds a pending image, and a task that is not listed to read it.
+func (s *Service) register(ctx context.Context, who iam.Principal, img *records.Image, from records.Location, stored []records.Mapping, tagged tags.Set) error {
+	task := &records.Import{
+		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Image: img.ID, Bucket: from.Bucket, Key: from.Key, Size: from.Size, Stored: stored,
+		Register: true, Status: records.ImportActive, Created: img.Created, Principal: who.Lasting(),
+	}
+	return s.store.Update(ctx, "compute.Register", func(v kv.View, b *kv.Batch) error {
+		b.Put(records.ImportRow(task.Account, task.ID), records.Schema.Encode(task))
+		tags.Put(b, who.AccountID, img.ID, tagged)
+		return addImage(v, b, img)
+	})
+}
+
+// ImportInput holds the parameters of ImportImage.
+type ImportInput struct {
+	Token        idempotency.Token
+	Description  string
+	Architecture string
+	Platform     string
+	BootMode     string
+	Location     string   // BUCKET/KEY
+	More         []string // the locations of further disks
+	Tags         tags.Set
+}
+
+// Import makes an image of an object in S3. It returns the task that shows the progress.
+func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput) (*records.Import, error) {
+	task := &records.Import{
+		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Description: in.Description, Platform: in.Platform,
+		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: who.Lasting(),
+	}
+	sp := ImageSpec{Name: task.ID, Description: in.Description, Architecture: in.Architecture, BootMode: in.BootMode}
+	if err := sp.check(); err != nil {
+		return nil, err
+	}
+	var err error
+	if task.Bucket, task.Key, err = splitLocation(in.Location); err != nil {
+		return nil, err
+	}
+	if task.Size, err = s.readableSize(ctx, who, task.Bucket, task.Key); err != nil {
+		return nil, err
+	}
+	if len(in.More) >= compute.MaxDisks {
+		return nil, records.InvalidValuef("An image has at most %d disks.", compute.MaxDisks)
+	}
+	for _, location := range in.More {
+		var l records.Location
+		if l.Bucket, l.Key, err = splitLocation(location); err == nil {
+			l.Size, err = s.readableSize(ctx, who, l.Bucket, l.Key)
+		}
+		if err != nil {
+			return nil, err
+		}
+		task.More = append(task.More, l)
+	}
+	img := sp.image(who.AccountID, time.Now())
+	task.Architecture, task.Image = sp.Architecture, img.ID
+	err = s.store.Update(ctx, "compute.Import", func(v kv.View, b *kv.Batch) error {
+		made, seen, err := in.Token.Lookup(v)
+		if err != nil {
+			return err
+		}
+		if seen && len(made) == 1 {
+			val, err := v.Get(records.ImportRow(who.AccountID, made[0]))
+			if err != nil {
+				return err
+			}
+			return records.Schema.Decode(val.Data, task)
+		}
+		in.Token.Record(b, task.ID)
+		b.Put(records.ImportRow(task.Account, task.ID), records.Schema.Encode(task))
+		tags.Put(b, who.AccountID, task.ID, in.Tags)
+		return addImage(v, b, img)
+	})
+	return task, err
+}
+
+// Imports returns the import tasks of one kind of an account and their tags.
+func (s *Service) Imports(ctx context.Context, account string, kind ids.Kind) ([]*records.Import, map[string]tags.Set, error) {
+	var all []*records.Import
+	var tagged map[string]tags.Set
+	err := s.store.View(ctx, func(v kv.View) error {
+		all = nil
+		err := records.Scan(v, records.ImportPrefix+account+string(kind), func(_ []byte, t *records.Import) error {
+			if !t.Register {
+				all = append(all, t)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+		tagged, err = tags.All(v, account, string(kind)+"-")
+		return err
+	})
+	return all, tagged, controlstore.Failed("compute.Imports", err)
+}
+
+// CancelImport cancels a task that has not completed. It returns the status of the task before and after.
+func (s *Service) CancelImport(ctx context.Context, account, id, why string) (before, after string, err error) {
+	err = s.store.Update(ctx, "compute.CancelImport", func(v kv.View, b *kv.Batch) error {
+		val, err := v.Get(records.ImportRow(account, id))
+		if errors.Is(err, kv.ErrNotFound) {
+			return ids.NotFound(ids.ImportImageTask, id)
+		}
+		t := new(records.Import)
+		if err := errors.Join(err, records.Schema.Decode(val.Data, t)); err != nil {
+			return err
+		}
+		before = t.Status
+		if t.Status != records.ImportActive {
+			after = t.Status
+			return nil
+		}
+		if why == "" {
+			why = "The task was cancelled."
+		}
+		t.End(records.ImportDeleted, why, time.Now())
+		after = t.Status
+		b.IfRevision(records.ImportRow(account, id), val.Revision)
+		b.Put(records.ImportRow(account, id), records.Schema.Encode(t))
+		return s.dropPending(v, b, t)
+	})
+	return before, after, err
+}
+
+// dropPending removes the image of a task that failed or was cancelled.
+func (s *Service) dropPending(v kv.View, b *kv.Batch, t *records.Import) error {
+	if err := s.dropImported(v, b, t); err != nil || t.Snapshot != "" {
+		return err
+	}
+	img, rev, err := records.GetImage(v, t.Image)
+	if err != nil {
+		return records.IgnoreNotFound(err)
+	}
+	b.IfRevision(records.ImageRow(img.ID), rev)
+	b.Delete(records.ImageRow(img.ID))
+	b.Delete(records.ImageNameRow(img.Account, img.Name))
+	img.Source.Disk.Key = img.ID + "/disk" // the disk may have been stored in part
+	b.Put(records.UnusedImageRow(img.ID), records.Schema.Encode(img))
+	tags.Delete(b, img.Account, img.ID)
+	return nil
+}

@@ -1,0 +1,93 @@
+package image
+
+import (
+	"context"
+	"io"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/diskfile"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/compute/volumekey"
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
+
+// Config holds what a Service needs.
+type Config struct {
+	Records   *records.Store
+	Compute   *compute.Service
+	Snapshots *snapshot.Service
+	Keys      *volumekey.Service
+	IAM       *iam.Service
+	Objects   diskfile.Objects
+	Upload    Uploader
+	Inspector diskfile.Inspector
+	Scratch   diskfile.Scratch
+	Visible   time.Duration // how long a deregistered image stays listed
+	Logger    *slog.Logger
+}
+
+// Service manages the images of all accounts, and their import and export tasks. It is safe for concurrent use.
+type Service struct {
+	store     *records.Store
+	compute   *compute.Service
+	snapshots *snapshot.Service
+	keys      *volumekey.Service
+	iam       *iam.Service
+	objects   diskfile.Objects
+	upload    Uploader
+	inspector diskfile.Inspector
+	scratch   diskfile.Scratch
+	visible   time.Duration
+	log       *slog.Logger
+}
+
+// New returns a Service.
+func New(c Config) *Service {
+	return &Service{
+		store:     c.Records,
+		compute:   c.Compute,
+		snapshots: c.Snapshots,
+		keys:      c.Keys,
+		iam:       c.IAM,
+		objects:   c.Objects,
+		upload:    c.Upload,
+		inspector: c.Inspector,
+		scratch:   c.Scratch,
+		visible:   c.Visible,
+		log:       c.Logger,
+	}
+}
+
+// Uploader writes an object to a user's bucket with the permissions of who.
+type Uploader func(ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag) error
+
+// sweepInterval is the time between two runs of a job that looks for things to remove.
+const sweepInterval = time.Minute
+
+// Controllers returns the background work of the package, which one node of a cluster runs for all. Imports run one
+// after the other, and so do exports, because the disk limits their speed.
+func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
+	periodically := []controller.Source[controller.Singleton]{controller.Every(sweepInterval)}
+	return []func(context.Context){
+		controller.New(controller.Config[string]{
+			Name: "image-import", Reconcile: s.reconcileImport, Logger: s.log, Metrics: metrics,
+			Sources: []controller.Source[string]{s.store.WatchRows(records.ImportPrefix)},
+		}).Run,
+		controller.New(controller.Config[string]{
+			Name: "image-export", Reconcile: s.reconcileExport, Logger: s.log, Metrics: metrics,
+			Sources: []controller.Source[string]{s.store.WatchRows(records.ExportPrefix)},
+		}).Run,
+		controller.New(controller.Config[controller.Singleton]{
+			Name: "old-exports", Reconcile: controller.Job(s.forgetExports), Logger: s.log, Metrics: metrics,
+			Sources: periodically,
+		}).Run,
+		controller.New(controller.Config[controller.Singleton]{
+			Name: "unused-images", Reconcile: controller.Job(s.DeleteUnused), Logger: s.log, Metrics: metrics,
+			Sources: periodically,
+		}).Run,
+	}
+}

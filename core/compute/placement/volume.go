@@ -1,0 +1,133 @@
+package placement
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/schedule"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// HostsByID holds the records of all hosts.
+type HostsByID map[string]records.Host
+
+// ReadHosts reads the records of all hosts.
+func ReadHosts(v kv.View) (HostsByID, error) {
+	all := HostsByID{}
+	return all, records.Scan(v, records.HostPrefix, func(_ []byte, h *records.Host) error {
+		all[h.ID] = *h
+		return nil
+	})
+}
+
+// takes reports whether a host can take a copy of a volume.
+func (all HostsByID) takes(host string, d *records.Volume) bool {
+	h, first := all[host], all[d.Host]
+	return host != d.Host && h.State == records.HostUp && !h.Draining && !h.Removed && slices.Contains(h.Zones, d.Zone) &&
+		h.Hypervisor == first.Hypervisor && h.Architecture == first.Architecture
+}
+
+// pick returns the first of the preferred hosts that takes a copy, or else any, or an empty string. That is the same one for
+// all volumes of an instance.
+func (all HostsByID) pick(d *records.Volume, preferred ...string) (best string) {
+	for _, host := range preferred {
+		if all.takes(host, d) {
+			return host
+		}
+	}
+	highest := ""
+	for host := range all {
+		if rank := sha256.Sum256([]byte(cmp.Or(d.Instance, d.ID) + host)); string(rank[:]) > highest && all.takes(host, d) {
+			best, highest = host, string(rank[:])
+		}
+	}
+	return best
+}
+
+// PlaceVolume decides where the copy of a volume belongs. i is its instance, or nil.
+func PlaceVolume(tx *records.Tx, d *records.Volume, i *records.Instance) error {
+	hosts, err := ReadHosts(tx.View)
+	switch {
+	case err != nil, d.Error != "", d.Deleting: // a copy may be all that is left
+	case i != nil && i.Host != d.Host:
+		d.SetMirrorHost(i.Host, true)
+	case i != nil && i.MoveTo != "" && len(d.OtherInstances) == 0:
+		d.SetMirrorHost(i.MoveTo, false)
+	case i == nil && hosts[d.Host].Draining:
+		d.SetMirrorHost(cmp.Or(hosts.pick(d, d.MirrorHost), d.MirrorHost), hosts.pick(d) != "")
+	case d.Mirrored:
+		together := ""
+		if i != nil {
+			together, err = preferredHost(tx, i)
+		}
+		to := hosts.pick(d, together, d.MirrorHost)
+		if now, ok := hosts[d.MirrorHost]; ok && to == "" && !now.Draining && !now.Removed { // it may come back
+			to = d.MirrorHost
+		}
+		d.SetMirrorHost(to, false)
+	default:
+		d.SetMirrorHost("", false)
+	}
+	return err
+}
+
+// preferredHost returns the host with the mirror of an instance's first mirrored volume, or an empty string.
+func preferredHost(tx *records.Tx, i *records.Instance) (string, error) {
+	for _, disk := range i.Disks {
+		d, _, err := records.GetVolume(tx.View, i.Account, disk.Volume)
+		if err != nil {
+			return "", records.IgnoreNotFound(err)
+		}
+		if d.Mirrored && d.Host == i.Host {
+			return d.MirrorHost, nil
+		}
+	}
+	return "", nil
+}
+
+// MoveVolumeToInstance has a volume that is being attached moved to the host of the instance.
+func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance) error {
+	if d.Host == i.Host && d.MirrorHost == "" {
+		return nil
+	}
+	switch hosts, err := ReadHosts(tx.View); {
+	case err != nil:
+		return err
+	case d.Instance != i.ID && d.MirrorHost != "":
+		return records.VolumeMovingError(d)
+	case d.Host == i.Host:
+	case d.Instance != i.ID:
+		return records.Unsupportedf("The Multi-Attach volume '%s' is in use on another host than that of the instance '%s'.", d.ID, i.ID)
+	case hosts[d.Host].State != records.HostUp:
+		return errs.New(errs.Conflict, records.WrongState, "The host of the volume '%s' is not up.", d.ID).On(d.ID)
+	case hosts[d.Host].Hypervisor != hosts[i.Host].Hypervisor:
+		return records.Unsupportedf("The hosts of the volume '%s' and of the instance '%s' have different hypervisors.", d.ID, i.ID)
+	}
+	if d.Mirrored { // its host gives the mirror up, once it has seen its own files
+		d.Moving = d.MirrorHost == i.Host
+		return nil
+	}
+	d.InSync = false
+	return PlaceVolume(tx, d, i)
+}
+
+// VolumeHost returns the host for the new volumes of a zone.
+func VolumeHost(tx *records.Tx, zone string) (string, error) {
+	if err := tx.LoadHosts(); err != nil {
+		return "", err
+	}
+	fits := func(h schedule.Host) bool {
+		return h.Up && !h.Unresponsive && !h.Draining && slices.Contains(h.Zones, zone)
+	}
+	n := slices.IndexFunc(tx.Hosts, func(h schedule.Host) bool { return fits(h) && !h.Cordoned })
+	if n < 0 {
+		n = slices.IndexFunc(tx.Hosts, fits)
+	}
+	if n < 0 {
+		return "", errs.New(errs.Unavailable, records.NoVolumeCapacity, "No host of the zone %s is up.", zone)
+	}
+	return tx.Hosts[n].ID, nil
+}

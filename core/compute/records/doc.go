@@ -1,0 +1,18 @@
+// Package records holds the rows of EC2's instances, volumes, snapshots, images and hosts: their keys, their encoding,
+// the transitions of their states, and the transaction that changes them together.
+//
+// # Guarantees
+//
+//   - A [Tx] fills one batch of the control shard. Writing a record through it also writes what follows from the
+//     change: the counters of quotas and of hosts, the counts of placement groups, and the rows that tell hosts about
+//     their work.
+//   - The commit fails if a record that was written has changed since it was read, or if a quota or the capacity of a
+//     host would be exceeded. [Store.Update] then plans the change again.
+//   - Records are MessagePack maps with short keys, and those keys never change. Nodes of the previous version read
+//     what this version writes, and the other way round.
+//   - The cache of decoded records is keyed by the revision of the row, so it never returns a stale record.
+//
+// # What it may not know
+//
+// The package knows no request of EC2's API and chooses no host. The packages beside it decide what to change.
+package records

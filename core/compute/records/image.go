@@ -1,0 +1,143 @@
+package records
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// The states of fast launch.
+const (
+	FastEnabling  = "enabling"
+	FastEnabled   = "enabled"
+	FastFailed    = "enabling-failed"
+	FastDisabling = "disabling"
+)
+
+// The states of an image.
+const (
+	ImagePending   = "pending"
+	ImageAvailable = "available"
+	ImageFailed    = "failed"
+	ImageDisabled  = "disabled"
+)
+
+// The states of an import.
+const (
+	ImportActive    = "active"
+	ImportDeleted   = "deleted"
+	ImportCompleted = "completed"
+)
+
+// GetImage reads an image. It returns kv.ErrNotFound if there is none.
+func GetImage(r Reader, id string) (*Image, kv.Index, error) {
+	v, err := r.Get(ImageRow(id))
+	if err != nil {
+		return nil, 0, err
+	}
+	img := new(Image)
+	return img, v.Revision, Schema.Decode(v.Data, img)
+}
+
+// LaunchableImage reads an image, and fails if the account may not launch it.
+func LaunchableImage(r Reader, account, id string) (*Image, error) {
+	img, _, err := GetImage(r, id)
+	if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
+		return nil, ids.NotFound(ids.Image, id)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if img.State != ImageAvailable {
+		return nil, errs.New(errs.Conflict, ImageUnavailable, "The image ID '%s' is not available: it is %s.", id, img.State).On(id)
+	}
+	return img, nil
+}
+
+// VisibleTo reports whether an account may see and launch the image.
+func (img *Image) VisibleTo(account string) bool {
+	return !img.Recycled && (img.Account == account || img.Public || slices.Contains(img.Shared, account))
+}
+
+// Mappings returns the block device mappings of an image, that of the root device first.
+func (img *Image) Mappings() []Mapping {
+	if len(img.Disks) > 0 {
+		return img.Disks
+	}
+	return []Mapping{{Device: img.RootName, Snapshot: img.Snapshot, SizeGiB: img.SizeGiB, Type: DefaultVolumeType, Delete: true}}
+}
+
+// HasSnapshot reports whether a mapping of the image names the snapshot.
+func (img *Image) HasSnapshot(snapshot string) bool {
+	return slices.ContainsFunc(img.Mappings(), func(m Mapping) bool { return m.Snapshot == snapshot })
+}
+
+// KernelID returns the id of the kernel that is booted, or an empty string. It has the digits of the image that brought it.
+func (src *Source) KernelID() string { return src.Kernel.id(ids.Kernel) }
+
+// RAMDiskID is like KernelID, for the initrd.
+func (src *Source) RAMDiskID() string { return src.Initrd.id(ids.RAMDisk) }
+
+func (b Blob) id(kind ids.Kind) string {
+	image, _, _ := strings.Cut(b.Key, "/")
+	return strings.Replace(image, string(ids.Image), string(kind), 1)
+}
+
+// Key returns the key of the object that the task writes.
+func (t *Export) Key() string { return t.Prefix + t.ID + "." + cmp.Or(t.Format, "bin") }
+
+// BootFiles returns the kernel and the initrd by their names, as far as there are any.
+func (src *Source) BootFiles() map[string]*Blob {
+	all := map[string]*Blob{"kernel": &src.Kernel, "initrd": &src.Initrd}
+	maps.DeleteFunc(all, func(_ string, b *Blob) bool { return b.Key == "" })
+	return all
+}
+
+// Locations returns the objects that the task reads.
+func (t *Import) Locations() []Location {
+	return append([]Location{{Bucket: t.Bucket, Key: t.Key, Size: t.Size}}, t.More...)
+}
+
+// End records the result of an import.
+func (t *Import) End(status, message string, now time.Time) {
+	t.Status, t.Message, t.Ended = status, message, Millis(now)
+	if status == ImportCompleted {
+		t.Progress = 100
+	}
+}
+
+// ImportedSnapshot returns the snapshot that stands for the disk of an imported image, or nil for other images. It has no
+// row and no chunks, and goes with its image.
+func (img *Image) ImportedSnapshot() *Snapshot {
+	if len(img.Disks) > 0 || img.Recycled || img.State != ImageAvailable && img.State != ImageDisabled {
+		return nil
+	}
+	return &Snapshot{
+		ID: img.Snapshot, Account: img.Account, Image: img.ID, Description: "The disk of " + img.ID, SizeGiB: img.SizeGiB, Disk: img.Source.Disk,
+		State: SnapshotCompleted, Progress: 100, Started: img.Created, Public: img.Public, Shared: img.Shared,
+	}
+}
+
+// EachSnapshot calls f with the snapshots in the mappings of an image, until it returns an error.
+func (img *Image) EachSnapshot(v kv.View, f func(*Snapshot) error) error {
+	for _, m := range img.Disks {
+		if m.Snapshot == "" {
+			continue
+		}
+		p, _, err := GetSnapshot(v, m.Snapshot)
+		if err == nil {
+			err = f(p)
+		}
+		if err := IgnoreNotFound(err); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,289 @@
+package records
+
+import (
+	"time"
+)
+
+//go:generate go run github.com/tinylib/msgp@v1.6.5 -file records.go -o zz_generated_records.go -io=false -tests=false -unexported
+
+//msgp:limit arrays:4096 maps:64
+
+// The records below are MessagePack maps with short keys. Older programs skip fields that were added later. A change that
+// they must not skip needs a higher schema byte in front of the record.
+
+// State is the state of an instance, with the codes of EC2's InstanceState.
+type State uint8
+
+// Instance is one instance: what its owner asked for, the desired state and the actual state. All of it is in one row, so
+// that a reader never sees half a transition.
+type Instance struct {
+	ID          string `msg:"id"`
+	Account     string `msg:"ac"`
+	Reservation string `msg:"rs"`
+	LaunchIndex int    `msg:"li,omitempty"`
+	ClientToken string `msg:"ct,omitempty"`
+
+	Image        string `msg:"im"`
+	Type         string `msg:"ty"`
+	VCPUs        int    `msg:"vc"`
+	MemoryMiB    int    `msg:"mm"`
+	Architecture string `msg:"ar"`
+	Zone         string `msg:"az"`
+	VPC          string `msg:"vp,omitempty"`
+	Subnet       string `msg:"sn,omitempty"`
+	Interface    string `msg:"ni,omitempty"` // the primary network interface
+	PrivateIP    string `msg:"ip,omitempty"` // its private address, kept for host names after the interface is gone
+
+	Profile *Profile `msg:"pf,omitempty"`
+
+	KeyName   string `msg:"kn,omitempty"`
+	PublicKey string `msg:"pk,omitempty"` // in OpenSSH's format, copied at launch
+	UserData  []byte `msg:"ud,omitempty"`
+	RootName  string `msg:"rn"`
+	Disks     []Disk `msg:"dk,omitempty"`
+	Source    Source `msg:"so"`
+
+	Metadata         MetadataOptions `msg:"mo"`
+	ShutdownBehavior string          `msg:"sb,omitempty"` // stop or terminate
+	NoTerminate      bool            `msg:"nt,omitempty"` // DisableApiTermination
+	NoStop           bool            `msg:"ns,omitempty"` // DisableApiStop
+	NoRecovery       bool            `msg:"nr,omitempty"` // AutoRecovery disabled: stays stopped after a restart of its host
+	Monitoring       bool            `msg:"mn,omitempty"`
+	EBSOptimized     bool            `msg:"eo,omitempty"`
+	CPUCredits       string          `msg:"cc,omitempty"` // standard or unlimited, for burstable types
+
+	CanHibernate bool `msg:"hc,omitempty"`
+	Hibernated   bool `msg:"hb,omitempty"` // its memory is being saved, is saved, or is being restored
+
+	Created  int64 `msg:"cr"` // unix milliseconds
+	Launched int64 `msg:"la"` // of the last start
+
+	// The desired state. Boot counts the starts and Reboots the reboots that were asked for.
+	Desired State  `msg:"ds"`
+	Force   bool   `msg:"fo,omitempty"` // stop without asking the guest to shut down
+	Boot    uint32 `msg:"bo"`
+	Reboots uint32 `msg:"rb,omitempty"`
+	Imaging string `msg:"ig,omitempty"` // the image for which the guest is to shut down and start again
+
+	// The actual state.
+	State            State  `msg:"st"`
+	Host             string `msg:"ho,omitempty"` // where it runs; chosen by the commit that made the instance
+	Ran              bool   `msg:"rr,omitempty"` // was running once; before that, a failed start terminates the instance
+	Rebooted         uint32 `msg:"rd,omitempty"` // how many of the reboots in Reboots are done
+	Reason           Reason `msg:"re"`
+	Changed          int64  `msg:"ch,omitempty"` // when State last changed, unix milliseconds
+	TransitionReason string `msg:"tt,omitempty"` // StateTransitionReason
+
+	// Among several hosts.
+	Placement   Placement `msg:"pg,omitzero"`
+	Fenced      bool      `msg:"fe,omitempty"` // its guest runs only while its host has a lease
+	MoveTo      string    `msg:"mt,omitempty"` // the host that it is moving to
+	MoveNumber  uint32    `msg:"mu,omitempty"` // tells one move from the next
+	MoveError   string    `msg:"me,omitempty"` // why it could not move, for the operator
+	FailedDrain int64     `msg:"fd,omitempty"` // the Host.Drained of a drain that does not try it again
+	Restart     bool      `msg:"rt,omitempty"` // it is stopping only to move
+}
+
+// Placement is the placement group of an instance.
+type Placement struct {
+	Group     string `msg:"g"`
+	Name      string `msg:"n"`
+	Partition int    `msg:"p,omitempty"` // from 1
+}
+
+// IsZero reports whether there is no group.
+func (p Placement) IsZero() bool { return p == Placement{} }
+
+// PlacementGroup keeps instances together or apart. What is a rack in EC2 is a host here.
+type PlacementGroup struct {
+	ID         string       `msg:"id"`
+	Name       string       `msg:"na"`
+	Strategy   string       `msg:"st"`           // cluster, spread or partition
+	Level      string       `msg:"lv,omitempty"` // of a spread: host or rack
+	Partitions int          `msg:"pa,omitempty"`
+	Instances  int          `msg:"in,omitempty"` // that are not terminated
+	Zone       string       `msg:"az,omitempty"` // of the instances of a cluster group
+	Places     []GroupPlace `msg:"pl,omitempty"`
+}
+
+// GroupPlace says how many instances of a group have room on a host.
+type GroupPlace struct {
+	Host      string `msg:"h"`
+	Partition int    `msg:"p,omitempty"`
+	Instances int    `msg:"n"`
+}
+
+// Disk is a disk of an instance.
+type Disk struct {
+	Device   string `msg:"d"` // as in the API, such as /dev/sda1
+	Volume   string `msg:"v"`
+	SizeGiB  int    `msg:"s"`
+	Type     string `msg:"t,omitempty"`
+	Delete   bool   `msg:"x,omitempty"` // DeleteOnTermination
+	Attached int64  `msg:"a,omitempty"` // unix milliseconds
+	State    string `msg:"e,omitempty"` // Attaching, Detaching or Busy; empty if it is attached
+	Force    bool   `msg:"f,omitempty"` // it is taken from a guest that does not let go
+	Plugged  uint32 `msg:"p,omitempty"` // the start of the instance during which it was attached, if any
+}
+
+// Profile is the instance profile of an instance. IAM knows its role.
+type Profile struct {
+	ARN         string `msg:"a"`
+	ID          string `msg:"i"`
+	Association string `msg:"s"`
+}
+
+// MetadataOptions say how the instance may use the metadata service.
+type MetadataOptions struct {
+	Tokens   string `msg:"t"` // optional or required
+	HopLimit int    `msg:"h"`
+	Endpoint string `msg:"e"` // enabled or disabled
+	IPv6     string `msg:"6,omitempty"`
+	Tags     string `msg:"g,omitempty"` // enabled or disabled
+}
+
+// Reason is EC2's StateReason.
+type Reason struct {
+	Code    string `msg:"c,omitempty"`
+	Message string `msg:"m,omitempty"`
+}
+
+// Image is a machine image.
+type Image struct {
+	ID           string    `msg:"id"`
+	Account      string    `msg:"ac"`
+	Name         string    `msg:"na"`
+	Description  string    `msg:"de,omitempty"`
+	Architecture string    `msg:"ar"`
+	State        string    `msg:"st"` // pending, available, failed, disabled
+	Reason       Reason    `msg:"re"`
+	Created      int64     `msg:"cr"` // unix milliseconds
+	Location     string    `msg:"lo,omitempty"`
+	RootName     string    `msg:"rn"`
+	Snapshot     string    `msg:"sn"`
+	SizeGiB      int       `msg:"sg"` // of the root disk
+	BootMode     string    `msg:"bm,omitempty"`
+	IMDS         string    `msg:"is,omitempty"` // v2.0 if the image requires tokens
+	ENA          bool      `msg:"en,omitempty"`
+	SRIOV        bool      `msg:"sr,omitempty"`
+	Public       bool      `msg:"pu,omitempty"`
+	Shared       []string  `msg:"sh,omitempty"` // accounts with launch permission
+	Alias        string    `msg:"al,omitempty"` // of the owner, such as amazon
+	Deprecated   int64     `msg:"dp,omitempty"` // unix milliseconds
+	Recycled     bool      `msg:"rc,omitempty"` // it is in the Recycle Bin
+	Deregistered int64     `msg:"dr,omitempty"` // unix milliseconds
+	FromInstance string    `msg:"fi,omitempty"`
+	FromImage    string    `msg:"fm,omitempty"`
+	Disks        []Mapping `msg:"dk,omitempty"` // empty if the image was imported: its one disk is then in Source
+
+	Source     Source      `msg:"so"`
+	FastLaunch *FastLaunch `msg:"fl,omitempty"`
+}
+
+// FastLaunch says for which machines hosts keep an image warm.
+type FastLaunch struct {
+	Type      string `msg:"t"`
+	VCPUs     int    `msg:"v"`
+	MemoryMiB int    `msg:"m"`
+	Asked     int64  `msg:"a"` // unix milliseconds; tells one request from the next
+	State     string `msg:"s"`
+	Problem   string `msg:"p,omitempty"`
+	Changed   int64  `msg:"c"`
+}
+
+// Source lists the objects of the system's bucket that a machine boots from. Instances keep a copy of it, so that they can
+// start after their image was deregistered.
+type Source struct {
+	Disk    Blob   `msg:"d"`
+	Format  string `msg:"f,omitempty"` // format of Disk: qcow2 or raw
+	Kernel  Blob   `msg:"k"`           // if present, machines boot it, with Initrd, instead of the boot loader on the disk
+	Initrd  Blob   `msg:"i"`
+	Cmdline string `msg:"c,omitempty"`
+	UEFI    bool   `msg:"u,omitempty"`
+}
+
+// Blob is an object of the system's bucket.
+type Blob struct {
+	Key    string `msg:"k,omitempty"`
+	Size   int64  `msg:"s,omitempty"`
+	SHA256 string `msg:"h,omitempty"` // hex
+}
+
+// Import is a task of ImportImage, ImportSnapshot or RegisterImage.
+type Import struct {
+	ID           string `msg:"id"`
+	Account      string `msg:"ac"`
+	Image        string `msg:"im,omitempty"`
+	Description  string `msg:"de,omitempty"`
+	Architecture string `msg:"ar,omitempty"`
+	Platform     string `msg:"pl,omitempty"`
+	Format       string `msg:"fm,omitempty"`
+	Snapshot     string `msg:"sn,omitempty"` // instead of Image
+	KeyARN       string `msg:"ka,omitempty"` // of the key that encrypts it
+	Bucket       string `msg:"bu"`
+	Key          string `msg:"ke"`
+	Size         int64  `msg:"sz,omitempty"`
+	Register     bool   `msg:"rg,omitempty"` // made by RegisterImage, so not listed as an import task
+	Status       string `msg:"st"`           // active, completed, or deleted if it was cancelled or failed
+	Message      string `msg:"ms,omitempty"`
+	Progress     int    `msg:"pr,omitempty"`
+	Created      int64  `msg:"cr"`
+	Ended        int64  `msg:"en,omitempty"`
+	Principal    string `msg:"pc"` // who asked, as iam.Principal.Lasting names it; the object is read with its permissions
+
+	More      []Location `msg:"mo,omitempty"` // the objects after the first
+	Stored    []Mapping  `msg:"so,omitempty"` // of the stored image that it restores
+	Snapshots []string   `msg:"md,omitempty"` // the snapshots of its disks so far, if the image is made of snapshots
+}
+
+// Location is an object in a user's bucket.
+type Location struct {
+	Bucket string `msg:"b"`
+	Key    string `msg:"k"`
+	Size   int64  `msg:"s,omitempty"`
+}
+
+// Host is a machine that runs instances.
+type Host struct {
+	ID           string   `msg:"id"`
+	Zones        []string `msg:"az"`
+	Architecture string   `msg:"ar"`
+	Hypervisor   string   `msg:"hy"` // libvirt, test or off
+	State        string   `msg:"st"` // up, lost, or down with Problem
+	Problem      string   `msg:"pb,omitempty"`
+	VCPUs        int64    `msg:"vc"` // that instances may use in total, with overcommit
+	MemoryMiB    int64    `msg:"mm"`
+	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
+	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single machine
+	Further      []string `msg:"fa,omitempty"` // its other IPv4 addresses, which the other hosts close to their guests
+
+	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
+	Cordoned bool  `msg:"co,omitempty"` // it gets no further instances
+	Draining bool  `msg:"dg,omitempty"` // and its instances leave
+	Removed  bool  `msg:"rm,omitempty"` // it never comes back
+	Drained  int64 `msg:"dt,omitempty"` // when the last drain was asked for
+	Lost     int64 `msg:"lt,omitempty"` // when its lease last ended
+}
+
+// HostLease is the lease of a host. Each revision of its row is a renewal.
+type HostLease struct {
+	Millis  int64 `msg:"m"`
+	Expired bool  `msg:"x,omitempty"`
+}
+
+// Assignment is the row that tells a host of an instance. It is written with every change of the desired state.
+type Assignment struct {
+	Account string `msg:"a"`
+	Boot    uint32 `msg:"b,omitempty"`
+}
+
+// Millis converts a time to unix milliseconds, as the records hold them.
+func Millis(t time.Time) int64 { return t.UnixMilli() }
+
+// Time converts unix milliseconds, as the records hold them, to a time; 0 is the zero time.
+func Time(ms int64) time.Time {
+	if ms == 0 {
+		return time.Time{}
+	}
+	return time.UnixMilli(ms).UTC()
+}

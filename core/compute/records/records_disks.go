@@ -1,0 +1,244 @@
+package records
+
+import ()
+
+//go:generate go run github.com/tinylib/msgp@v1.6.5 -file records_disks.go -o zz_generated_records_disks.go -io=false -tests=false -unexported
+//msgp:limit arrays:4096 maps:64
+
+// The records of volumes and snapshots, encoded like those in records.go. Times are unix milliseconds.
+
+// Volume is a disk with a row of its own. The Disks of its instance say under which device name it is attached.
+type Volume struct {
+	ID         string    `msg:"id"`
+	Account    string    `msg:"ac"`
+	Zone       string    `msg:"az"`
+	Host       string    `msg:"ho"` // the host that has its files
+	SizeGiB    int       `msg:"s"`
+	Type       string    `msg:"t"`
+	IOPS       int       `msg:"io,omitempty"`
+	Throughput int       `msg:"th,omitempty"` // MiB/s
+	LimitIOPS  bool      `msg:"li,omitempty"` // the owner named IOPS, so the hypervisor enforces it
+	LimitBytes bool      `msg:"lb,omitempty"` // the same for Throughput
+	AutoIO     bool      `msg:"ai,omitempty"` // AutoEnableIO
+	Created    int64     `msg:"cr"`
+	Key        SealedKey `msg:"ky"`
+	Instance   string    `msg:"in,omitempty"` // the instance that it is attached to; empty if it is available
+
+	MultiAttach    bool     `msg:"ma,omitempty"` // it is one raw file, which several machines can write
+	OtherInstances []string `msg:"ot,omitempty"` // the further instances that it is attached to
+
+	// The groups are flattened: their fields are keys of the volume's own map.
+	Mirror `msg:",flatten"`
+	Origin `msg:",flatten"`
+	Fill   `msg:",flatten"`
+
+	// What the host has to do, and has done. State sums these up.
+	Creating bool         `msg:"cg,omitempty"`
+	HasFiles bool         `msg:"md,omitempty"` // the volume has had files, and must not start empty if they are missing
+	Error    string       `msg:"er,omitempty"` // why the volume cannot be used
+	Deleting bool         `msg:"dl,omitempty"`
+	Recycled bool         `msg:"rc,omitempty"` // the volume is in the Recycle Bin
+	Change   Modification `msg:"mo"`
+
+	Layers `msg:",flatten"`
+}
+
+//msgp:ignore Mirror Origin Fill Layers
+
+// Mirror describes the second host of a volume, which has either a permanent mirror or the files for a move. See
+// [MirrorState].
+type Mirror struct {
+	Mirrored       bool   `msg:"mi,omitempty"` // the volume is to have a mirror at all times
+	MirrorHost     string `msg:"se,omitempty"`
+	InSync         bool   `msg:"sy,omitempty"` // the mirror has all that was written
+	Moving         bool   `msg:"mv,omitempty"` // the volume moves to MirrorHost, without an instance
+	PlacementEpoch uint32 `msg:"tu,omitempty"` // counts the changes of Host and MirrorHost
+}
+
+// Origin is the content that a volume began with: Base, From, or zeros. It never changes.
+type Origin struct {
+	Image    string  `msg:"im,omitempty"`
+	Snapshot string  `msg:"sn,omitempty"`
+	Base     Blob    `msg:"ba"` // the disk of an imported image, which is the volume's backing file
+	From     Content `msg:"fr"`
+	Overlay  bool    `msg:"ov,omitempty"` // From is not copied: the host's shared file of From is the backing file
+	Fast     bool    `msg:"fa,omitempty"` // the reason for Overlay is fast snapshot restore
+}
+
+// Fill is the progress of copying the blocks of From into a volume that can be used already. Meanwhile the volume reads
+// the missing blocks from the chunk store. See [FillState].
+type Fill struct {
+	Filling       bool   `msg:"fi,omitempty"`
+	Rate          int    `msg:"ra,omitempty"` // MiB/s; 0 means as fast as possible
+	FilledPercent int    `msg:"fd,omitempty"`
+	FillError     string `msg:"sa,omitempty"` // why a block cannot be read
+}
+
+// Layers describes the files of a volume, which are numbered from the oldest to the newest, and the snapshots that need
+// them. See [LayerState].
+type Layers struct {
+	Layer    uint32   `msg:"ly,omitempty"` // the highest number that was given out
+	Top      uint32   `msg:"tp,omitempty"` // the newest layer that the host has reported
+	Bottom   uint32   `msg:"bo,omitempty"` // the lowest layer
+	Pending  []Freeze `msg:"pe,omitempty"` // the snapshots to upload, oldest first; all but the last are frozen
+	Last     Freeze   `msg:"la"`           // the last snapshot that was uploaded
+	Unmerged bool     `msg:"um,omitempty"` // there are layers that no snapshot needs
+}
+
+// Freeze is the instant of a snapshot. The snapshot holds the layers of the volume below Layer.
+type Freeze struct {
+	Snapshot string   `msg:"s,omitempty"`
+	Layer    uint32   `msg:"l,omitempty"`
+	Group    []string `msg:"g,omitempty"` // the volumes to freeze at the same instant; nil once that has happened
+	WhenOff  bool     `msg:"o,omitempty"` // it waits until the guest has shut down
+}
+
+// Modification is the last ModifyVolume, with the values from before it.
+type Modification struct {
+	Number     uint32 `msg:"n,omitempty"` // 0 if there was none
+	Started    int64  `msg:"st,omitempty"`
+	Ended      int64  `msg:"en,omitempty"`
+	SizeGiB    int    `msg:"s,omitempty"`
+	Type       string `msg:"t,omitempty"`
+	IOPS       int    `msg:"io,omitempty"`
+	Throughput int    `msg:"th,omitempty"`
+}
+
+// SealedKey is the data key of a volume or a snapshot, sealed by the key service. It is empty if there is no encryption.
+type SealedKey struct {
+	ID     string `msg:"i,omitempty"` // of the key that sealed it
+	ARN    string `msg:"a,omitempty"`
+	For    string `msg:"f,omitempty"` // the volume or snapshot that it was made for
+	Sealed []byte `msg:"s,omitempty"`
+}
+
+// Content is what is needed to read a snapshot from the chunk store, also after its row is gone.
+type Content struct {
+	Snapshot string    `msg:"m,omitempty"`
+	Account  string    `msg:"a,omitempty"`
+	SizeGiB  int       `msg:"s,omitempty"`
+	Key      SealedKey `msg:"k"`
+}
+
+// Snapshot is the content of a volume at one instant. Its blocks are the map of the chunk store that has its id.
+type Snapshot struct {
+	ID          string    `msg:"id"`
+	Account     string    `msg:"ac"`
+	Volume      string    `msg:"vo,omitempty"`
+	Image       string    `msg:"im,omitempty"` // the image that it was made for
+	Description string    `msg:"de,omitempty"`
+	SizeGiB     int       `msg:"s"`
+	Bytes       int64     `msg:"by,omitempty"` // in blocks that are not zeros
+	Key         SealedKey `msg:"ky"`
+	State       string    `msg:"st"`
+	Message     string    `msg:"ms,omitempty"` // why it failed
+	Progress    int       `msg:"pr,omitempty"` // percent
+	Started     int64     `msg:"cr"`
+	Completed   int64     `msg:"co,omitempty"`
+	Public      bool      `msg:"pu,omitempty"`
+	Shared      []string  `msg:"sh,omitempty"` // accounts that may make volumes of it
+	Recycled    bool      `msg:"rc,omitempty"` // it is in the Recycle Bin
+	Lock        Lock      `msg:"lk"`
+	Tier        Tier      `msg:"ti"`
+
+	// Where a pending copy gets its content. A completed snapshot has a Disk only if it stands for an imported image.
+	From Content `msg:"fr"`
+	Disk Blob    `msg:"dk"`
+
+	// Of StartSnapshot.
+	Parent  string `msg:"pa,omitempty"`
+	Timeout int    `msg:"to,omitempty"` // minutes without a block after which it fails
+	Written int64  `msg:"wr,omitempty"` // time of the last block, to the minute; 0 until blocks are taken
+}
+
+// FastRestore asks the host of a zone to keep a copy of a snapshot, which new volumes then lie on.
+type FastRestore struct {
+	From    Content `msg:"fr"`
+	Zone    string  `msg:"az"`
+	Host    string  `msg:"ho"`
+	Asked   int64   `msg:"cr"`
+	Enabled int64   `msg:"en,omitempty"` // since when the host has the copy
+}
+
+// Lock keeps a snapshot from being deleted.
+type Lock struct {
+	Mode    string `msg:"m,omitempty"` // governance or compliance; empty if there is no lock
+	Created int64  `msg:"c,omitempty"`
+	Start   int64  `msg:"s,omitempty"`
+	Expires int64  `msg:"e,omitempty"`
+	Days    int    `msg:"d,omitempty"`
+	CoolOff int    `msg:"o,omitempty"` // hours from Start in which a compliance lock can still be changed
+}
+
+// Tier says whether a snapshot is archived.
+type Tier struct {
+	Archived int64 `msg:"a,omitempty"` // since when
+	Restored int64 `msg:"r,omitempty"` // until when it can be used nevertheless
+	Changed  int64 `msg:"c,omitempty"`
+}
+
+// Mapping is a block device mapping of an image.
+type Mapping struct {
+	Device     string `msg:"d"`
+	Virtual    string `msg:"v,omitempty"`
+	Snapshot   string `msg:"n,omitempty"`
+	SizeGiB    int    `msg:"s,omitempty"`
+	Type       string `msg:"t,omitempty"`
+	IOPS       int    `msg:"i,omitempty"` // 0 means that of the type
+	Throughput int    `msg:"h,omitempty"`
+	Delete     bool   `msg:"x,omitempty"`
+	Encrypted  bool   `msg:"e,omitempty"`
+}
+
+// Settings are an account's choices for all its volumes, snapshots and images.
+type Settings struct {
+	Encrypt        bool   `msg:"e,omitempty"` // new volumes and copies are encrypted
+	Key            string `msg:"k,omitempty"` // ARN of the key for that; empty means DefaultKey
+	BlockSnapshots string `msg:"s,omitempty"` // block-all-sharing, block-new-sharing, or empty
+	BlockImages    bool   `msg:"i,omitempty"` // images cannot be made public
+	Mirror         bool   `msg:"m,omitempty"` // new volumes are mirrored
+}
+
+// Rule is a retention rule of the Recycle Bin.
+type Rule struct {
+	ID          string `msg:"id"`
+	Kind        string `msg:"ki"` // the prefix of the ids that it is for
+	Description string `msg:"de,omitempty"`
+	Days        int    `msg:"dy"`
+	Include     []Tag  `msg:"in,omitempty"` // a resource needs one of them, unless there is none; an empty value matches all
+	Exclude     []Tag  `msg:"ex,omitempty"`
+	Tags        []Tag  `msg:"ta,omitempty"` // of the rule itself
+	UnlockDays  int    `msg:"ud,omitempty"` // 0 if it was never locked
+	Unlocks     int64  `msg:"un,omitempty"` // when its lock ends, once that was asked for
+}
+
+// Tag is a tag in a record.
+type Tag struct {
+	Key   string `msg:"k"`
+	Value string `msg:"v,omitempty"`
+}
+
+// Recycled is the stay of a volume, a snapshot or an image in the Recycle Bin.
+type Recycled struct {
+	ID      string `msg:"id"`
+	Account string `msg:"ac"`
+	Entered int64  `msg:"en"`
+	Exits   int64  `msg:"ex"`
+}
+
+// Export is a task of ExportImage or CreateStoreImageTask. It has the states of an import.
+type Export struct {
+	ID          string `msg:"id"` // that of the image, if it is stored
+	Account     string `msg:"ac"`
+	Image       string `msg:"im"`
+	Description string `msg:"de,omitempty"`
+	Format      string `msg:"fm,omitempty"` // raw, vmdk or vhd; empty if the image is stored
+	Bucket      string `msg:"bu"`
+	Prefix      string `msg:"px,omitempty"`
+	ObjectTags  []Tag  `msg:"ot,omitempty"`
+	Principal   string `msg:"pc"` // as in Import
+	Status      string `msg:"st"`
+	Message     string `msg:"ms,omitempty"`
+	Progress    int    `msg:"pr,omitempty"`
+	Created     int64  `msg:"cr"`
+}

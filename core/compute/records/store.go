@@ -1,0 +1,159 @@
+package records
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Config holds what a Store needs.
+type Config struct {
+	Store   kv.Store
+	Network *network.Service
+	Quotas  Quotas
+	// Disabled returns why this region cannot run VMs at the moment, or an empty string if it can. A nil function means
+	// that it always can. Without VMs, instances can be read but not created or changed.
+	Disabled func() string
+	// Unresponsive reports whether a host does not respond at the moment. It may be nil.
+	Unresponsive func(host string) bool
+}
+
+// Store reads and changes the records in the control shard. It is safe for concurrent use.
+type Store struct {
+	cfg        Config
+	kv         kv.Store
+	known      recordCache[*Instance] // decoded instances, for listings
+	knownHosts recordCache[*Host]
+}
+
+// NewStore returns a Store.
+func NewStore(c Config) *Store { return &Store{cfg: c, kv: c.Store} }
+
+// Network returns the service whose interfaces and addresses change in the same commits as the instances.
+func (s *Store) Network() *network.Service { return s.cfg.Network }
+
+// Quotas returns the quotas, which are the same for every account.
+func (s *Store) Quotas() Quotas { return s.cfg.Quotas }
+
+// Update calls plan with a snapshot and an empty batch, and commits the batch, as [controlstore.UpdateView] describes:
+// plan may run several times. When Update returns, the network's cache includes the commit.
+func (s *Store) Update(ctx context.Context, op string, plan func(v kv.View, b *kv.Batch) error) error {
+	return controlstore.UpdateView(ctx, s.kv, op, plan, s.cfg.Network)
+}
+
+// Commit commits a batch once. It is for changes that must not be planned again after a conflict.
+func (s *Store) Commit(ctx context.Context, b *kv.Batch) error {
+	_, err := s.kv.Commit(ctx, kv.Control, b)
+	return err
+}
+
+// Volume returns a volume of an account, even if the volume is in the Recycle Bin.
+func (s *Store) Volume(ctx context.Context, account, id string) (d *Volume, err error) {
+	err = controlstore.View(ctx, s.kv, "compute.Volume", func(v kv.View) (err error) {
+		if d, _, err = GetVolume(v, account, id); errors.Is(err, kv.ErrNotFound) {
+			err = VolumeNotFoundError(id)
+		}
+		return err
+	})
+	return d, err
+}
+
+// EvictInstance removes the instance of a deleted row from the cache.
+func (s *Store) EvictInstance(row []byte) { s.known.drop(row) }
+
+// CachedInstances returns how many decoded instances the cache holds.
+func (s *Store) CachedInstances() int { return s.known.size() }
+
+// Quotas are the limits of every account.
+type Quotas struct {
+	Instances int64 // that are not terminated
+	VCPUs     int64 // of instances that are not stopped
+	Volumes   int64
+}
+
+// DefaultQuotas returns the quotas of a server without configured ones.
+func DefaultQuotas() Quotas { return Quotas{Instances: 10_000, VCPUs: 20_000, Volumes: 20_000} }
+
+// eachHost calls f with all hosts, which it must not change.
+func (s *Store) eachHost(v kv.View, f func(*Host) error) (err error) {
+	it := v.Scan(PrefixRange(HostPrefix))
+	for ok := it.First(); ok && err == nil; ok = it.Next() {
+		h, known := s.knownHosts.get(it.Key(), it.Revision())
+		if !known {
+			h = new(Host)
+			if err = Schema.Decode(it.Value(), h); err != nil {
+				err = fmt.Errorf("row %q: %w", it.Key(), err)
+				break
+			}
+			s.knownHosts.set(it.Key(), it.Revision(), h)
+		}
+		err = f(h)
+	}
+	return errors.Join(err, it.Close())
+}
+
+// DecodeInstance returns the instance that a row holds, from the cache if possible.
+func (s *Store) DecodeInstance(key, value []byte, rev kv.Index) (*Instance, error) {
+	if i, ok := s.known.get(key, rev); ok {
+		return i, nil
+	}
+	i := new(Instance)
+	if err := Schema.Decode(value, i); err != nil {
+		return nil, fmt.Errorf("row %q: %w", key, err)
+	}
+	s.known.set(key, rev, i)
+	return i, nil
+}
+
+// Latest returns a reader without a snapshot. On a compute-only member a snapshot costs two more calls.
+func (s *Store) Latest(ctx context.Context) Reader {
+	return readerFunc(func(row []byte) (kv.Value, error) { return s.kv.Get(ctx, kv.Control, row) })
+}
+
+// View calls f with a snapshot of the control shard.
+func (s *Store) View(ctx context.Context, f func(kv.View) error) error {
+	v, err := s.kv.View(ctx, kv.Control)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f(v), v.Close())
+}
+
+// CheckHypervisor returns an error if this cloud cannot run machines.
+func (s *Store) CheckHypervisor() error {
+	if s.cfg.Disabled == nil {
+		return nil
+	}
+	why := s.cfg.Disabled()
+	if why == "" {
+		return nil
+	}
+	return &errs.E{Kind: errs.Unavailable, Reason: Unavailable, Msg: fmt.Sprintf("This server runs no machines: %s.", why)}
+}
+
+// UpdateVolumeOnHost changes a volume unless f returns false. It fails if the volume has another host than in seen.
+func (s *Store) UpdateVolumeOnHost(ctx context.Context, seen *Volume, f func(*Tx, *Volume) (bool, error)) (d *Volume, err error) {
+	err = s.Update(ctx, "compute.UpdateVolumeOnHost", func(v kv.View, b *kv.Batch) (err error) {
+		var rev kv.Index
+		switch d, rev, err = GetVolume(v, seen.Account, seen.ID); {
+		case errors.Is(err, kv.ErrNotFound):
+			return VolumeNotFoundError(seen.ID)
+		case err != nil:
+			return err
+		case d.Host != seen.Host:
+			return HostsChangedError(d)
+		}
+		tx := s.Begin(v, b, d.Account)
+		if changed, err := f(tx, d); !changed || err != nil {
+			return err
+		}
+		tx.PutVolume(d, rev)
+		return tx.Finish()
+	})
+	return d, err
+}

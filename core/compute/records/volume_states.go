@@ -1,0 +1,154 @@
+package records
+
+import (
+	"cmp"
+	"slices"
+)
+
+// The states below are derived from the stored fields of a volume's groups. They are not stored themselves.
+
+// MirrorState is the state of a volume's [Mirror].
+type MirrorState string
+
+// The states of a mirror. A change of the mirror's host leads back to MirrorSyncing.
+const (
+	MirrorNone     MirrorState = "none"     // the volume has one host and needs no other
+	MirrorUnplaced MirrorState = "unplaced" // the volume is to have a mirror, but no host was chosen
+	MirrorSyncing  MirrorState = "syncing"  // MirrorHost lacks some of the data, and must not take over
+	MirrorInSync   MirrorState = "in-sync"  // MirrorHost has all that was written
+)
+
+// MirrorState returns the state of the mirror.
+func (m *Mirror) MirrorState() MirrorState {
+	switch {
+	case m.InSync:
+		return MirrorInSync
+	case m.MirrorHost != "":
+		return MirrorSyncing
+	case m.Mirrored:
+		return MirrorUnplaced
+	}
+	return MirrorNone
+}
+
+// Protected reports whether the volume would outlive its host.
+func (m *Mirror) Protected() bool { return m.Mirrored && m.MirrorState() == MirrorInSync }
+
+// SetMirrorHost chooses the host of the mirror, or none. moving says that the volume is to move there once the mirror
+// is in sync.
+func (m *Mirror) SetMirrorHost(host string, moving bool) {
+	if m.Moving = moving && host != ""; m.MirrorHost != host {
+		m.MirrorHost, m.InSync = host, false
+		m.PlacementEpoch++
+	}
+}
+
+// PromoteMirror makes the host of the mirror the host of the volume. A mirrored volume keeps its former host as the
+// mirror. lost says that the files on the former host can no longer be relied on.
+func (d *Volume) PromoteMirror(lost bool) {
+	d.Host, d.MirrorHost, d.InSync, d.Moving = d.MirrorHost, d.Host, !lost, false
+	if d.PlacementEpoch++; !d.Mirrored {
+		d.SetMirrorHost("", false)
+	}
+}
+
+// FillState is the state of a volume's [Fill].
+type FillState string
+
+// The states of a fill.
+const (
+	FillNone    FillState = "none"    // the fill has not begun, has finished, or is not needed
+	FillRunning FillState = "running" // the host copies blocks
+	FillStalled FillState = "stalled" // a block could not be read, and the host keeps trying
+)
+
+// FillState returns the state of the fill.
+func (f *Fill) FillState() FillState {
+	switch {
+	case !f.Filling:
+		return FillNone
+	case f.FillError != "":
+		return FillStalled
+	}
+	return FillRunning
+}
+
+// AdvanceFill records the progress of a fill, and the problem, if any, that stalls it. A late report changes nothing.
+func (f *Fill) AdvanceFill(percent int, problem string) {
+	if f.FillState() != FillNone {
+		f.FilledPercent, f.FillError = max(f.FilledPercent, percent), cmp.Or(problem, f.FillError)
+	}
+}
+
+// FinishFill records that the volume has all of its blocks.
+func (f *Fill) FinishFill() { f.Filling, f.FillError = false, "" }
+
+// LayerState is the state of a volume's [Layers]: the work that comes next for its host.
+type LayerState string
+
+// The states of the layers. A snapshot leads through them in this order, and back to LayersIdle.
+const (
+	LayersIdle      LayerState = "idle"
+	LayersFreezing  LayerState = "freezing"  // the newest snapshot waits for its instant
+	LayersUploading LayerState = "uploading" // frozen layers are to be written to the chunk store
+	LayersMerging   LayerState = "merging"   // layers that no snapshot needs are to be merged
+)
+
+// LayerState returns the state of the layers.
+func (l *Layers) LayerState() LayerState {
+	switch {
+	case l.Unfrozen() != nil:
+		return LayersFreezing
+	case len(l.Pending) > 0:
+		return LayersUploading
+	case l.Unmerged:
+		return LayersMerging
+	}
+	return LayersIdle
+}
+
+// Unfrozen returns the snapshot whose instant is yet to come, or nil.
+func (l *Layers) Unfrozen() *Freeze {
+	if n := len(l.Pending); n > 0 && len(l.Pending[n-1].Group) > 0 {
+		return &l.Pending[n-1]
+	}
+	return nil
+}
+
+// BeginSnapshot numbers the layer that the volume is written in after a new snapshot, and asks for the freeze.
+func (l *Layers) BeginSnapshot(id string, f Freeze) {
+	l.Layer++
+	f.Snapshot, f.Layer = id, l.Layer
+	l.Pending = append(l.Pending, f)
+}
+
+// MarkFrozen records that the volume is written in a layer from now on. It reports false, and changes nothing, if no
+// snapshot waits for that layer.
+func (l *Layers) MarkFrozen(layer uint32) bool {
+	f := l.Unfrozen()
+	if f == nil || f.Layer != layer {
+		return false
+	}
+	f.Group, l.Top = nil, layer
+	return true
+}
+
+// EndSnapshot releases the layers of a snapshot that was completed, has failed or was deleted. It reports false, and
+// changes nothing, if the snapshot is not pending.
+func (l *Layers) EndSnapshot(id string, completed bool) bool {
+	n := slices.IndexFunc(l.Pending, func(f Freeze) bool { return f.Snapshot == id })
+	if n < 0 {
+		return false
+	}
+	if completed {
+		l.Last = l.Pending[n]
+	}
+	l.Pending, l.Unmerged = slices.Delete(l.Pending, n, n+1), true
+	return true
+}
+
+// HasWork reports whether the host has something to do for the volume, or has to look after its mirror.
+func (d *Volume) HasWork() bool {
+	return d.Creating || d.Deleting || d.Modifying() ||
+		d.MirrorState() != MirrorNone || d.FillState() != FillNone || d.LayerState() != LayersIdle
+}

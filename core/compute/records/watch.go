@@ -1,0 +1,74 @@
+package records
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/controller"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// WatchRows returns a source for a controller with one key for each row that begins with prefix: the rest of the row's
+// key. The source adds the keys of all rows at first, and then the key of each row that is written. A write does not
+// end the backoff of its key, because a task that records its progress before it fails would then never back off.
+func (s *Store) WatchRows(prefix string) controller.Source[string] {
+	list := func(ctx context.Context, add func(string)) error {
+		return s.View(ctx, func(v kv.View) error {
+			it := v.Scan(PrefixRange(prefix))
+			for ok := it.First(); ok; ok = it.Next() {
+				add(string(it.Key()[len(prefix):]))
+			}
+			return it.Close()
+		})
+	}
+	return func(ctx context.Context, c *controller.Controller[string]) {
+		controller.Watch(s.kv, list, func(commit kv.Event, _ func(string)) {
+			for _, put := range commit.Puts {
+				if key, ok := bytes.CutPrefix(put.Key, []byte(prefix)); ok {
+					c.Add(string(key))
+				}
+			}
+		})(ctx, c)
+	}
+}
+
+// OnPut returns a source that runs a job at once, and again whenever a row that begins with prefix is written.
+func (s *Store) OnPut(prefix string) controller.Source[controller.Singleton] {
+	return controller.OnPut(s.kv, prefix)
+}
+
+// WaitUntil reports whether done became true within the timeout. It calls done at once, after each commit that writes or
+// deletes a row that begins with prefix, and a moment after done has returned an error.
+func (s *Store) WaitUntil(ctx context.Context, prefix string, timeout time.Duration, done func() (bool, error)) bool {
+	reached, err := done()
+	if reached && err == nil { // most calls need no watch
+		return true
+	}
+	ctx, stop := context.WithTimeout(ctx, timeout)
+	defer stop()
+	reached = false
+	check := func(context.Context) error {
+		if reached {
+			return nil
+		}
+		ok, err := done()
+		if reached = ok && err == nil; reached {
+			stop()
+		}
+		return err
+	}
+	matches := func(row []byte) bool { return bytes.HasPrefix(row, []byte(prefix)) }
+	sub := kv.Subscription{Store: s.kv, Logger: slog.New(slog.DiscardHandler), List: check}
+	sub.Apply = func(ctx context.Context, commit kv.Event) error {
+		written := slices.ContainsFunc(commit.Puts, func(put kv.KV) bool { return matches(put.Key) })
+		if written || slices.ContainsFunc(commit.Deletes, matches) {
+			return check(ctx)
+		}
+		return nil
+	}
+	sub.Run(ctx)
+	return reached
+}

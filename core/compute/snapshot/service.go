@@ -1,0 +1,67 @@
+package snapshot
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/chunk"
+	"github.com/aureole-cloud/aureole/core/compute/diskfile"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/compute/volumekey"
+	"github.com/aureole-cloud/aureole/core/controller"
+)
+
+// Config holds what a Service needs.
+type Config struct {
+	Records   *records.Store
+	Keys      *volumekey.Service
+	Chunks    *chunk.Store
+	Objects   diskfile.Objects
+	Inspector diskfile.Inspector
+	Scratch   diskfile.Scratch
+	Logger    *slog.Logger
+}
+
+// Service manages the snapshots of all accounts. It is safe for concurrent use.
+type Service struct {
+	store     *records.Store
+	keys      *volumekey.Service
+	chunks    *chunk.Store
+	objects   diskfile.Objects
+	inspector diskfile.Inspector
+	scratch   diskfile.Scratch
+	log       *slog.Logger
+}
+
+// New returns a Service.
+func New(c Config) *Service {
+	return &Service{
+		store:     c.Records,
+		keys:      c.Keys,
+		chunks:    c.Chunks,
+		objects:   c.Objects,
+		inspector: c.Inspector,
+		scratch:   c.Scratch,
+		log:       c.Logger,
+	}
+}
+
+// sweepInterval is the time between two runs of a job that looks for things to remove.
+const sweepInterval = time.Minute
+
+// Controllers returns the background work of the package, which one node of a cluster runs for all.
+func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
+	return []func(context.Context){
+		controller.New(controller.Config[string]{
+			Name: "snapshot-copy", Reconcile: s.reconcileCopy, Logger: s.log, Metrics: metrics,
+			Sources: []controller.Source[string]{s.store.WatchRows(records.CopyPrefix)},
+		}).Run,
+		controller.New(controller.Config[controller.Singleton]{
+			Name: "unused-chunks", Reconcile: controller.Job(s.FreeChunks), Logger: s.log, Metrics: metrics,
+			Sources: []controller.Source[controller.Singleton]{
+				controller.Every(sweepInterval), s.store.OnPut(records.FreeChunksRow),
+			},
+		}).Run,
+	}
+}

@@ -1,0 +1,128 @@
+package snapshot
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
+
+// Snapshot returns a snapshot if the account may see it.
+func (s *Service) Snapshot(ctx context.Context, account, id string) (p *records.Snapshot, err error) {
+	err = s.store.View(ctx, func(v kv.View) (err error) {
+		p, _, err = records.FindSnapshot(v, account, id)
+		return err
+	})
+	return p, controlstore.Failed("compute.Snapshot", err)
+}
+
+// Snapshots returns the snapshots that an account may see, and the tags that this account gave them.
+func (s *Service) Snapshots(ctx context.Context, account string) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
+	err = s.store.View(ctx, func(v kv.View) (err error) {
+		add := func(_ []byte, p *records.Snapshot) error {
+			if p == nil {
+				return nil
+			}
+			visible, err := p.VisibleTo(v, account)
+			if visible {
+				all = append(all, p)
+			}
+			return err
+		}
+		tagged, err = tags.All(v, account, string(ids.Snapshot)+"-")
+		return errors.Join(err, records.Scan(v, records.SnapshotPrefix, add), records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error { return add(nil, img.ImportedSnapshot()) }))
+	})
+	return all, tagged, controlstore.Failed("compute.Snapshots", err)
+}
+
+// checkUnused returns an error if an image for which counts is true has the snapshot.
+func checkUnused(tx *records.Tx, id string, counts func(*records.Image) bool) error {
+	return records.Scan(tx.View, records.ImagePrefix, func(_ []byte, img *records.Image) error {
+		if img.HasSnapshot(id) && !img.Recycled && counts(img) {
+			return records.SnapshotInUseError(id, img.ID)
+		}
+		return nil
+	})
+}
+
+// changeSnapshot changes a snapshot of an account.
+func (s *Service) changeSnapshot(ctx context.Context, op, account, id string, f func(*records.Tx, *records.Snapshot) error) (p *records.Snapshot, err error) {
+	err = s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) (err error) {
+		tx := s.store.Begin(v, b, account)
+		var rev kv.Index
+		if p, rev, err = tx.OwnSnapshot(id); err != nil {
+			return err
+		}
+		if err := f(tx, p); err != nil {
+			return err
+		}
+		tx.PutSnapshot(p, rev)
+		return nil
+	})
+	return p, err
+}
+
+// DeleteSnapshot deletes a snapshot, also a pending one. Its chunks are freed in the background.
+func (s *Service) DeleteSnapshot(ctx context.Context, account, id string) error {
+	return s.store.Update(ctx, "compute.DeleteSnapshot", func(v kv.View, b *kv.Batch) error {
+		tx := s.store.Begin(v, b, account)
+		if err := Drop(tx, id, ""); err != nil {
+			return err
+		}
+		return tx.Finish()
+	})
+}
+
+// Drop removes a snapshot that is not locked and that no image has, except one that the same commit removes.
+func Drop(tx *records.Tx, id, image string) error {
+	p, rev, err := tx.OwnSnapshot(id)
+	if err != nil {
+		return err
+	}
+	if p.Lock.Active(tx.Now) {
+		return snapshotLocked(p)
+	}
+	if err := checkUnused(tx, id, func(img *records.Image) bool { return img.ID != image }); err != nil {
+		return err
+	}
+	dropFastRestores(tx, id)
+	if p.State == records.SnapshotCompleted {
+		if p.Recycled, err = tx.Recycle(id); p.Recycled || err != nil {
+			tx.PutSnapshot(p, rev)
+			return err
+		}
+	}
+	return Remove(tx, p, rev)
+}
+
+// Remove removes a snapshot for good.
+func Remove(tx *records.Tx, p *records.Snapshot, rev kv.Index) error {
+	id := p.ID
+	tx.Batch.IfRevision(records.SnapshotRow(id), rev)
+	tx.Batch.Delete(records.SnapshotRow(id))
+	tags.Delete(tx.Batch, tx.Account, id)
+	tx.AddToCounter(string(records.SnapshotCountRow(tx.Account)), -1, 0)
+	tx.PutOnce([]byte(records.FreeChunksRow), nil)
+	return leavePending(tx, p)
+}
+
+// leavePending removes the work for a snapshot that has ended or is deleted.
+func leavePending(tx *records.Tx, p *records.Snapshot) error {
+	tx.Batch.Delete(records.CopyRow(p.ID))
+	if p.Timeout > 0 {
+		sums := records.PrefixRange(records.BlockSumPrefix + p.ID)
+		tx.Batch.DeleteRange(sums.Lower, sums.Upper)
+	}
+	d, rev, err := records.GetVolume(tx.View, p.Account, p.Volume)
+	if err != nil {
+		return records.IgnoreNotFound(err)
+	}
+	if d.EndSnapshot(p.ID, p.State == records.SnapshotCompleted) {
+		tx.PutVolume(d, rev)
+	}
+	return nil
+}
