@@ -23,7 +23,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/rogpeppe/go-internal/testscript"
 
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // The test binary is the program too: scripts run it as "aureole".

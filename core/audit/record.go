@@ -5,7 +5,8 @@
 // returned. The files stay within their size, by losing the oldest records of the account that has the most.
 // A damaged line costs only its own record.
 //
-// The package knows no protocol and no store. Whoever makes a record removes its secrets.
+// The package needs a directory, and the object service only for [ToBucket]. It knows no protocol. Whoever
+// makes a record removes its secrets.
 package audit
 
 import (

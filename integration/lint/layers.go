@@ -24,7 +24,7 @@ var layers = map[string][]string{
 	"core/idempotency":  {"core/errs", "storage/kv", "storage/keys"},
 	"core/tags":         {"core/controlstore", "core/errs", "storage/kv", "storage/keys"},
 	"core/controlstore": {"core/errs", "storage/kv", "storage/keys"},
-	"core/audit":        {},
+	"core/audit":        {"core/controller", "core/iam", "core/object"},
 	"core/controller":   {"storage/kv"},
 	"core/checksum":     {"core/checksum/md5batch"},
 	"core/s3select":     {},
@@ -70,6 +70,10 @@ var layers = map[string][]string{
 
 	// The agent connects the records in the store with the machines and networks of the host.
 	"core/agent":            {"core/agent/...", "core/compute/...", "core/controller", "core/iam", "core/network", "hypervisor", "hypervisor/fence", "netfw/imds", "storage/kv", "storage/peer"},
+	"core/cluster":          {"core/agent", "core/compute/...", "core/controller", "core/controlstore", "core/errs", "core/host", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir", "storage/kv/...", "storage/peer", "storage/repair", "storage/ring"},
+	"core/diskimage":        {"core/chunk", "core/compute/...", "hypervisor", "hypervisor/image"},
+	"core/host":             {"core/compute/...", "core/errs", "hypervisor", "netfw/imds", "storage/datadir", "storage/peer"},
+	"core/systembucket":     {"core/compute/...", "core/errs", "core/iam", "core/object/..."},
 	"core/agent/instance":   {"core/agent/internal/...", "core/controller", "core/compute/...", "core/errs", "core/agent/hostnet", "core/agent/imagecache", "core/agent/volume", "hypervisor", "hypervisor/image", "storage/peer", "storage/replica"},
 	"core/agent/volume":     {"core/agent/internal/...", "core/controller", "core/compute/...", "core/errs", "core/chunk", "hypervisor", "hypervisor/image", "hypervisor/nbd", "storage/peer", "storage/replica"},
 	"core/agent/imagecache": {"core/agent/internal/...", "core/controller", "core/compute/...", "core/errs", "hypervisor", "hypervisor/image"},
@@ -103,6 +107,8 @@ var layers = map[string][]string{
 	"storage/blobpool/devicetest": {"storage/blob", "storage/blobpool", "storage/blobref"},
 	"storage/backup":              {"storage/blob", "storage/blobpool", "storage/blobref"},
 	"storage/repair":              {"storage/blob", "storage/blobref", "storage/blobpool", "storage/kv", "storage/ring"},
+	"storage/datadir":             {"storage/blob", "storage/blobpool", "storage/blobref", "storage/cluster", "storage/kv", "storage/kv/local", "storage/mirror", "storage/repair", "storage/ring"},
+	"storage/recovery":            {"storage/backup", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir", "storage/kv/...", "storage/peer", "storage/repair", "storage/ring"},
 
 	"netfw":            {"netfw/..."},
 	"netfw/nft":        {"netfw/constraint"},
@@ -150,7 +156,7 @@ var libraries = map[string][]string{
 	"github.com/miekg/dns":               {"netfw/dns"},
 	"encoding/xml":                       {"s3api/...", "cmd/internal/adminapi", "awsapi/cloudtrail", "hypervisor/libvirt", "integration/..."},
 	"log":                                {},
-	"net/http":                           {"core/delivery", "core/iam/oidc", "cmd/...", "s3api/...", "netfw/imds", "integration/..."},
+	"net/http":                           {"core/delivery", "core/iam/oidc", "cmd/...", "s3api/...", "netfw/imds", "integration/...", "storage/recovery"},
 	"github.com/digitalocean/go-libvirt": {"hypervisor/libvirt"},
 	"libvirt.org/go/libvirtxml":          {"hypervisor/libvirt"},
 }

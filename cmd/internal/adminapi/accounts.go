@@ -4,16 +4,11 @@ import (
 	"context"
 	"net/http"
 	"net/url"
-)
 
-// AccountBackend is the part of Backend for accounts and their roots, which are no users to IAM.
-type AccountBackend interface {
-	CreateAccount(ctx context.Context, root NewUser) (User, error)
-	DeleteRoot(ctx context.Context, account string) error
-	ListAccounts(ctx context.Context) []Account
-	SetAccountClosed(ctx context.Context, id string, closed bool) error
-	SetAccountMirror(ctx context.Context, id string, on bool) error
-}
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
 
 // Account is an account.
 type Account struct {
@@ -27,19 +22,55 @@ type Account struct {
 }
 
 func (h *handler) createAccount(r *http.Request) (any, error) {
-	var root NewUser
-	if err := readJSON(r, &root); err != nil {
+	ctx := r.Context()
+	var n NewUser
+	if err := readJSON(r, &n); err != nil {
 		return nil, err
 	}
-	return h.Backend.CreateAccount(r.Context(), root)
+	if _, err := h.IAM.Account(ctx, n.AccountID); err == nil {
+		return nil, errs.New(errs.Exists, "", "The account %s already exists.", n.AccountID)
+	}
+	u, key, err := h.IAM.CreateUser(ctx, n.Name, iam.CreateUserOptions{
+		AccountID: n.AccountID, AccessKeyID: n.AccessKeyID, Secret: iam.NewSecret(n.SecretAccessKey),
+		DisplayName: n.DisplayName, Email: n.Email,
+	})
+	made := accountRoot(u)
+	made.AccessKeyID, made.SecretAccessKey = key.ID, key.Secret.Reveal()
+	return made, err
+}
+
+func accountRoot(u iam.User) User {
+	return User{
+		Name: u.Name, ID: u.ID, ARN: u.ARN, AccountID: u.Account.ID, CanonicalID: u.Account.CanonicalID,
+		DisplayName: u.Account.DisplayName, Created: u.Created.UTC(), AccessKeyIDs: u.AccessKeys,
+	}
+}
+
+// accountID returns the id of an existing account. "" means the root's.
+func (h *handler) accountID(ctx context.Context, id string) (string, error) {
+	if id == "" {
+		_, cred := h.IAM.Root()
+		return cred.Principal.AccountID, nil
+	}
+	a, err := h.IAM.Account(ctx, id)
+	return a.ID, err
 }
 
 func (h *handler) deleteRoot(r *http.Request) (any, error) {
-	return nil, h.Backend.DeleteRoot(r.Context(), r.PathValue("id"))
+	return nil, h.IAM.DeleteRoot(r.Context(), r.PathValue("id"))
 }
 
 func (h *handler) listAccounts(r *http.Request) (any, error) {
-	return h.Backend.ListAccounts(r.Context()), nil
+	ctx := r.Context()
+	var all []Account
+	for _, a := range h.IAM.Accounts(ctx) {
+		shown := Account{ID: a.ID, Name: a.DisplayName, Email: a.Email, Closed: a.Closed, CanonicalID: a.CanonicalID}
+		if u, err := h.IAM.User(ctx, a.ID, "arn:aws:iam::"+a.ID+":root"); err == nil {
+			shown.Root = new(accountRoot(u))
+		}
+		all = append(all, shown)
+	}
+	return all, nil
 }
 
 func (h *handler) setAccountClosed(r *http.Request) (any, error) {
@@ -47,7 +78,7 @@ func (h *handler) setAccountClosed(r *http.Request) (any, error) {
 	if err := readJSON(r, &a.Closed); err != nil {
 		return nil, err
 	}
-	return a, h.Backend.SetAccountClosed(r.Context(), a.ID, a.Closed)
+	return a, h.IAM.SetClosed(r.Context(), a.ID, a.Closed)
 }
 
 // CreateAccount creates an account, its root and an access key.
@@ -76,7 +107,10 @@ func (h *handler) setAccountMirror(r *http.Request) (any, error) {
 	if err := readJSON(r, &a.Mirror); err != nil {
 		return nil, err
 	}
-	return a, h.Backend.SetAccountMirror(r.Context(), a.ID, a.Mirror)
+	if _, err := h.IAM.Account(r.Context(), a.ID); err != nil {
+		return nil, err
+	}
+	return a, h.Compute.ChangeSettings(r.Context(), a.ID, func(all *records.Settings) { all.Mirror = a.Mirror })
 }
 
 // SetAccountMirror says whether the new volumes of an account are mirrored.

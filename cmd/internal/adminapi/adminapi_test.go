@@ -8,202 +8,65 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"go.uber.org/goleak"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// backend answers with what it was given and remembers the calls.
-type backend struct {
-	adminapi.AccountBackend
-	adminapi.Identities
-	adminapi.ClusterBackend
-	notReady []string
-	limits   []string
-	starting bool
-	err      error
-	calls    []string
-	user     adminapi.NewUser
-	device   adminapi.NewDevice
-	released chan struct{} // closed when a snapshot is released
-}
+func none() []string { return nil }
 
-func (b *backend) Starting() bool { return b.starting }
-
-func (b *backend) NotReady() []string { return b.notReady }
-func (b *backend) Limits() []string   { return b.limits }
-
-func (b *backend) Ring(context.Context) (adminapi.Ring, error) {
-	b.calls = append(b.calls, "ring")
-	return adminapi.Ring{Version: 7, Devices: []adminapi.Device{{ID: 3, State: "active"}}}, b.err
-}
-
-func (b *backend) Plan(_ context.Context, c adminapi.Change) (adminapi.Plan, error) {
-	b.calls = append(b.calls, "plan "+c.Verb)
-	return adminapi.Plan{Moves: 5}, b.err
-}
-
-func (b *backend) AddDevice(_ context.Context, d adminapi.NewDevice) (adminapi.Device, error) {
-	b.device = d
-	return adminapi.Device{ID: 4, Path: d.Path}, b.err
-}
-
-func (b *backend) ChangeDevice(_ context.Context, c adminapi.Change) (adminapi.Device, error) {
-	b.calls = append(b.calls, c.Verb)
-	return adminapi.Device{ID: c.ID, Weight: c.Weight}, b.err
-}
-
-func (b *backend) CreateAccount(_ context.Context, u adminapi.NewUser) (adminapi.User, error) {
-	b.user = u
-	return adminapi.User{Name: u.Name, Created: time.Unix(0, 0).UTC()}, b.err
-}
-
-func (b *backend) AddImage(_ context.Context, n adminapi.NewImage, next func() (string, io.Reader, error)) (adminapi.Image, error) {
-	img := adminapi.Image{Name: n.Name}
-	for {
-		name, body, err := next()
-		if err == io.EOF {
-			return img, b.err
-		}
-		if err != nil {
-			return img, err
-		}
-		data, err := io.ReadAll(body)
-		if err != nil {
-			return img, err
-		}
-		img.State += name + "=" + string(data) + ";"
-	}
-}
-
-func (b *backend) RunTask(_ context.Context, name string) (adminapi.TaskResult, error) {
-	b.calls = append(b.calls, "task "+name)
-	return adminapi.TaskResult{Task: name}, b.err
-}
-
-func (b *backend) SetQuota(_ context.Context, q adminapi.Quota) (adminapi.Quota, error) {
-	return q, b.err
-}
-
-func (b *backend) Quota(_ context.Context, bucket, account string) (adminapi.Quota, error) {
-	return adminapi.Quota{Bucket: bucket, AccountID: account}, b.err
-}
-
-func (b *backend) DecodeMessage(_ context.Context, message string) ([]byte, error) {
-	return []byte(`{"allowed":false,"of":"` + message + `"}`), b.err
-}
-
-func (b *backend) ListQuotas(context.Context) ([]adminapi.Quota, error) { return nil, b.err }
-
-func (b *backend) CreateKey(_ context.Context, n adminapi.NewKey) (adminapi.Key, error) {
-	return adminapi.Key{ID: "k", Aliases: []string{n.Alias}}, b.err
-}
-
-func (b *backend) ListKeys(_ context.Context, account string) ([]adminapi.Key, error) {
-	return []adminapi.Key{{ID: "k", AccountID: account}}, b.err
-}
-
-func (b *backend) ChangeKey(_ context.Context, c adminapi.KeyChange) (adminapi.Key, error) {
-	b.calls = append(b.calls, c.Verb+" "+c.Key)
-	return adminapi.Key{ID: c.Key}, b.err
-}
-
-func settings(b *backend) adminapi.Config {
+func settings() adminapi.Config {
 	metrics := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "figures") })
-	return adminapi.Config{Backend: b, Metrics: metrics, Logger: slog.New(slog.DiscardHandler)}
+	return adminapi.Config{NotReady: none, Limits: none, Metrics: metrics, Logger: slog.New(slog.DiscardHandler)}
 }
 
-// serve answers the admin API; over TCP, which makes no difference to the handler.
-func serve(t *testing.T, b *backend, pprof bool) (*adminapi.Client, string) {
+// listen returns a starting server, with a client and the URL of its listener. serve is ServeAPI or ServeStatus.
+func listen(t *testing.T, c adminapi.Config, serve func(*adminapi.Server, net.Listener)) (*adminapi.Server, *adminapi.Client, string) {
 	t.Helper()
-	c := settings(b)
-	c.Pprof = pprof
-	srv := httptest.NewServer(adminapi.NewHandler(c))
-	t.Cleanup(srv.Close)
+	l := testutil.MustGet(net.Listen("tcp", "127.0.0.1:0"))(t)
+	s := adminapi.NewServer(c)
+	serve(s, l)
+	t.Cleanup(func() { testutil.Must(t, s.Stop()) })
 	client := adminapi.NewClient(func(ctx context.Context) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "tcp", srv.Listener.Addr().String())
+		return new(net.Dialer).DialContext(ctx, "tcp", l.Addr().String())
 	})
 	t.Cleanup(client.Close)
-	return client, srv.URL
+	return s, client, "http://" + l.Addr().String()
 }
 
-func TestCallsReachTheBackend(t *testing.T) {
-	b := &backend{}
-	c, _ := serve(t, b, false)
-	ctx := context.Background()
-	if r, err := c.Ring(ctx); err != nil || r.Version != 7 || r.Devices[0].ID != 3 {
-		t.Errorf("Ring = %+v, %v", r, err)
-	}
-	if p, err := c.Plan(ctx, adminapi.Change{Verb: "drain", ID: 1}); err != nil || p.Moves != 5 {
-		t.Errorf("Plan = %+v, %v", p, err)
-	}
-	want := adminapi.NewDevice{Path: "/d4", Zone: "z", Weight: 2}
-	if d, err := c.AddDevice(ctx, want); err != nil || d.ID != 4 || b.device != want {
-		t.Errorf("AddDevice = %+v, %v; the backend got %+v", d, err, b.device)
-	}
-	for _, verb := range []string{"drain", "fail", "activate", "remove", "weight"} {
-		d, err := c.ChangeDevice(ctx, adminapi.Change{Verb: verb, ID: 9, Weight: 2})
-		if err != nil || d.ID != 9 || verb == "weight" && d.Weight != 2 {
-			t.Errorf("%s = %+v, %v", verb, d, err)
-		}
-	}
-	if u, err := c.CreateAccount(ctx, adminapi.NewUser{Name: "ann", SecretAccessKey: "s"}); err != nil || u.Name != "ann" || b.user.SecretAccessKey != "s" {
-		t.Errorf("CreateAccount = %+v, %v", u, err)
-	}
-	if q, err := c.SetQuota(ctx, adminapi.Quota{Bucket: "b", MaxBytes: 9}); err != nil || q.Bucket != "b" || q.MaxBytes != 9 {
-		t.Errorf("SetQuota = %+v, %v", q, err)
-	}
-	if q, err := c.Quota(ctx, "", "123456789012"); err != nil || q.AccountID != "123456789012" {
-		t.Errorf("Quota = %+v, %v", q, err)
-	}
-	if qs, err := c.ListQuotas(ctx); err != nil || qs == nil || len(qs) != 0 {
-		t.Errorf("ListQuotas = %+v, %v", qs, err)
-	}
-	if m, err := c.DecodeMessage(ctx, "abc"); err != nil || string(m) != `{"allowed":false,"of":"abc"}` {
-		t.Errorf("DecodeMessage = %s, %v", m, err)
-	}
-	if k, err := c.CreateKey(ctx, adminapi.NewKey{Alias: "a"}); err != nil || k.ID != "k" || k.Aliases[0] != "a" {
-		t.Errorf("CreateKey = %+v, %v", k, err)
-	}
-	if ks, err := c.ListKeys(ctx, "123456789012"); err != nil || len(ks) != 1 || ks[0].AccountID != "123456789012" {
-		t.Errorf("ListKeys = %+v, %v", ks, err)
-	}
-	if k, err := c.ChangeKey(ctx, adminapi.KeyChange{Verb: "rotate", Key: "alias/x"}); err != nil || k.ID != "alias/x" {
-		t.Errorf("ChangeKey = %+v, %v", k, err)
-	}
-	if r, err := c.RunTask(ctx, "scrub"); err != nil || r.Task != "scrub" {
-		t.Errorf("RunTask = %+v, %v", r, err)
-	}
-	got := strings.Join(b.calls, ",")
-	if want := "ring,plan drain,drain,fail,activate,remove,weight,rotate alias/x,task scrub"; got != want {
-		t.Errorf("calls %s\nwant  %s", got, want)
-	}
+// serve serves the admin API with the given services. A request that reaches a service that is not set panics, and so
+// gets no response. The tests of package server call the real services.
+func serve(t *testing.T, c adminapi.Config, services adminapi.Services) (*adminapi.Client, string) {
+	t.Helper()
+	s, client, url := listen(t, c, (*adminapi.Server).ServeAPI)
+	services.CatchUp = func(context.Context) error { return nil }
+	s.Enable(services)
+	return client, url
 }
 
 // Over TCP nothing can be steered, and only who names the server by a name or an address of it is told anything: the example of a web page
 // that lets its own name lead to 127.0.0.1 (DNS rebinding), and the ways in which probes and Prometheus ask.
 func TestStatusOverTCP(t *testing.T) {
-	b := &backend{}
-	c := settings(b)
+	c := settings()
 	c.Hosts = []string{"metrics.example.org"}
-	srv := httptest.NewServer(adminapi.StatusHandler(c))
-	defer srv.Close()
+	s, _, base := listen(t, c, (*adminapi.Server).ServeStatus)
+	s.Enable(adminapi.Services{})
+	defer http.DefaultClient.CloseIdleConnections()
 	ask := func(host, path string) int {
 		t.Helper()
-		req, err := http.NewRequest(http.MethodGet, srv.URL+path, nil)
+		req, err := http.NewRequest(http.MethodGet, base+path, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		req.Host = host
-		resp, err := srv.Client().Do(req)
+		resp, err := http.DefaultClient.Do(req)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -229,20 +92,21 @@ func TestStatusOverTCP(t *testing.T) {
 			t.Errorf("GET %s over TCP = %d", path, got)
 		}
 	}
-	if len(b.calls) != 0 {
-		t.Errorf("calls over TCP reached the backend: %v", b.calls)
-	}
 }
 
 func TestProfilesOnlyWhenAsked(t *testing.T) {
-	_, base := serve(t, &backend{}, true)
+	c := settings()
+	c.Pprof = true
+	_, base := serve(t, c, adminapi.Services{})
 	if status, _ := get(t, base+"/debug/pprof/"); status != http.StatusOK {
 		t.Errorf("status %d", status)
 	}
 }
 
 func TestReadyzTellsTheReasons(t *testing.T) {
-	_, base := serve(t, &backend{notReady: []string{"no quorum"}}, false)
+	c := settings()
+	c.NotReady = func() []string { return []string{"no quorum"} }
+	_, base := serve(t, c, adminapi.Services{})
 	status, body := get(t, base+"/readyz")
 	var answer struct {
 		Ready   bool
@@ -258,20 +122,21 @@ func TestReadyzTellsTheReasons(t *testing.T) {
 
 // What is limited is told beside readiness, not against it.
 func TestReadyzTellsTheLimits(t *testing.T) {
-	_, base := serve(t, &backend{limits: []string{"instances: no libvirt"}}, false)
+	c := settings()
+	c.Limits = func() []string { return []string{"instances: no libvirt"} }
+	_, base := serve(t, c, adminapi.Services{})
 	status, body := get(t, base+"/readyz")
 	if want := `{"ready":true,"limits":["instances: no libvirt"]}`; status != http.StatusOK || strings.TrimSpace(body) != want {
 		t.Errorf("%d %s, want %s", status, body, want)
 	}
 }
 
-func TestStartingServerIsNotSteered(t *testing.T) {
-	b := &backend{starting: true, notReady: []string{"starting"}}
-	c, base := serve(t, b, false)
+func TestStartingServerRefusesCommands(t *testing.T) {
+	_, c, base := listen(t, settings(), (*adminapi.Server).ServeAPI)
 	_, err := c.Ring(context.Background())
 	var e *adminapi.Error
-	if !errors.As(err, &e) || e.Status != http.StatusServiceUnavailable || len(b.calls) != 0 {
-		t.Errorf("err = %v, calls %v", err, b.calls)
+	if !errors.As(err, &e) || e.Status != http.StatusServiceUnavailable {
+		t.Errorf("Ring on a starting server returned %v, want status 503", err)
 	}
 	for path, want := range map[string]int{"/healthz": 200, "/readyz": 503, "/metrics": 200} {
 		if got, _ := get(t, base+path); got != want {
@@ -294,8 +159,8 @@ func TestFailuresKeepTheirKindAndMessage(t *testing.T) {
 		{&errs.E{Kind: errs.Internal, Msg: "cannot", Err: errors.New("disk on fire")}, 500, "disk on fire"},
 		{errors.New("plain"), 500, "plain"},
 	} {
-		c, _ := serve(t, &backend{err: tc.err}, false)
-		_, err := c.RunTask(context.Background(), "gc")
+		c, _ := serve(t, settings(), adminapi.Services{Why: func(string) ([]byte, error) { return nil, tc.err }})
+		_, err := c.Why(t.Context(), "id")
 		var e *adminapi.Error
 		if !errors.As(err, &e) || e.Status != tc.status || !strings.Contains(e.Message, tc.text) {
 			t.Errorf("%v came back as %v", tc.err, err)
@@ -303,9 +168,8 @@ func TestFailuresKeepTheirKindAndMessage(t *testing.T) {
 	}
 }
 
-func TestBadRequests(t *testing.T) {
-	b := &backend{}
-	_, base := serve(t, b, false)
+func TestBadRequestsReachNoService(t *testing.T) {
+	_, base := serve(t, settings(), adminapi.Services{})
 	for _, tc := range []struct {
 		method, path, body string
 		status             int
@@ -335,9 +199,6 @@ func TestBadRequests(t *testing.T) {
 			t.Errorf("%s %s %.30s = %d, want %d", tc.method, tc.path, tc.body, resp.StatusCode, tc.status)
 		}
 	}
-	if len(b.calls) != 0 || b.user.Name != "" {
-		t.Errorf("bad requests reached the backend: %v %v", b.calls, b.user)
-	}
 	http.DefaultClient.CloseIdleConnections()
 }
 
@@ -363,7 +224,3 @@ func get(t *testing.T, url string) (int, string) {
 	http.DefaultClient.CloseIdleConnections()
 	return resp.StatusCode, string(body)
 }
-
-func (b *backend) CatchUp(context.Context) error { return nil }
-
-func (*backend) WarmImage(context.Context, string, string) error { return errors.ErrUnsupported }

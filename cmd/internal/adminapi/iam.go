@@ -15,6 +15,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf16"
+
+	"github.com/aureole-cloud/aureole/core/iam"
 )
 
 // iam serves IAM's protocol. The account "-" means the first one.
@@ -24,7 +26,7 @@ func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusBadRequest, failure{err.Error()})
 		return
 	}
-	status, response, err := h.Backend.IAM(r.Context(), strings.TrimPrefix(r.PathValue("account"), "-"), form)
+	status, response, err := h.performAsRoot(r.Context(), strings.TrimPrefix(r.PathValue("account"), "-"), form)
 	if err != nil {
 		writeJSON(w, statusOf(err), failure{message(err)})
 		return
@@ -32,6 +34,21 @@ func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/xml")
 	w.WriteHeader(status)
 	w.Write(response)
+}
+
+// performAsRoot performs a request of IAM's protocol as the root of an account. An empty account means the first one.
+func (h *handler) performAsRoot(ctx context.Context, account string, form []byte) (status int, response []byte, err error) {
+	_, first := h.IAM.Root()
+	a, err := h.IAM.Account(ctx, cmp.Or(account, first.Principal.AccountID))
+	if err != nil {
+		return 0, nil, err
+	}
+	root := iam.Principal{AccountID: a.ID, UserID: a.ID, ARN: "arn:aws:iam::" + a.ID + ":root", Root: true}
+	if owner, err := h.IAM.User(ctx, a.ID, root.ARN); err == nil { // the operator may have deleted it
+		root.UserName = owner.Name
+	}
+	status, response = h.PerformIAM(root, form)
+	return status, response, nil
 }
 
 // iamResult has the members of IAM's results that the commands use.

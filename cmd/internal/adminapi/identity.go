@@ -8,14 +8,6 @@ import (
 	"time"
 )
 
-// Identities is the part of Backend for users, groups, access keys and policies. Client manages them by IAM's protocol alone.
-type Identities interface {
-	// IAM performs a request of IAM's protocol as the root of an account. An empty account means the first one.
-	IAM(ctx context.Context, account string, form []byte) (status int, response []byte, err error)
-	// Why returns why policies denied a request, as JSON.
-	Why(ctx context.Context, requestID string) (json.RawMessage, error)
-}
-
 // NewUser describes a user to create. Empty keys are generated. Without an account, the user gets a new one.
 type NewUser struct {
 	Name            string `json:"name"`
@@ -87,7 +79,8 @@ type Policy struct {
 }
 
 func (h *handler) why(r *http.Request) (any, error) {
-	return h.Backend.Why(r.Context(), r.PathValue("id"))
+	text, err := h.Why(r.PathValue("id"))
+	return json.RawMessage(text), err
 }
 
 // Why returns why policies denied a request.

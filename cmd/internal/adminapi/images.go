@@ -12,8 +12,31 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
+
+// NewImage describes a machine image to make.
+type NewImage struct {
+	Name         string `json:"name"`
+	Description  string `json:"description,omitempty"`
+	Architecture string `json:"architecture,omitempty"`
+	BootMode     string `json:"bootMode,omitempty"`
+	Cmdline      string `json:"cmdline,omitempty"` // command line for an uploaded kernel
+	Public       bool   `json:"public,omitempty"`
+	Alias        string `json:"alias,omitempty"`    // owner alias, such as amazon
+	Location     string `json:"location,omitempty"` // BUCKET/KEY, if nothing is uploaded
+	Existing     bool   `json:"existing,omitempty"` // return an existing image of that name instead of an error
+}
+
+// Image is a machine image.
+type Image struct {
+	ID      string `json:"id"`
+	Name    string `json:"name"`
+	State   string `json:"state"`
+	SizeGiB int    `json:"sizeGiB"`
+}
 
 // addImage handles a multipart body: first the description, then the parts of the image. Images are large, so the limits
 // for the size and the time of other bodies do not apply.
@@ -47,13 +70,68 @@ func (h *handler) readImage(r *http.Request) (Image, error) {
 	if err := d.Decode(&n); err != nil {
 		return Image{}, errs.New(errs.Invalid, "", "the description is not the expected JSON: %v", err)
 	}
-	return h.Backend.AddImage(r.Context(), n, func() (string, io.Reader, error) {
+	return h.createImage(r.Context(), n, func() (string, io.Reader, error) {
 		p, err := parts.NextPart()
 		if err != nil {
 			return "", nil, err
 		}
 		return p.FormName(), p, nil
 	})
+}
+
+// createImage creates an image of the root account. next returns the uploaded parts one after the other, then io.EOF.
+func (h *handler) createImage(ctx context.Context, n NewImage, next func() (string, io.Reader, error)) (Image, error) {
+	_, root := h.IAM.Root()
+	who := root.Principal
+	if n.Existing {
+		img, err := h.Images.ImageNamed(ctx, who.AccountID, n.Name)
+		if err != nil || img != nil {
+			return shownImage(img), err
+		}
+	}
+	spec := image.ImageSpec{
+		Name: n.Name, Description: n.Description, Architecture: n.Architecture, BootMode: n.BootMode, Cmdline: n.Cmdline, Public: n.Public,
+		Alias: n.Alias, ENA: true,
+	}
+	if n.Location != "" {
+		img, err := h.Images.Register(ctx, who, spec, n.Location)
+		return shownImage(img), err
+	}
+	img, err := h.Images.AddImage(ctx, who.AccountID, spec, func() (image.Part, error) {
+		name, body, err := next()
+		return image.Part{Name: name, Body: body}, err
+	})
+	return shownImage(img), err
+}
+
+// warmAndWait enables fast launch and waits until the image is warm.
+func (h *handler) warmAndWait(ctx context.Context, id, instanceType string) error {
+	_, root := h.IAM.Root()
+	account := root.Principal.AccountID
+	img, err := h.Images.EnableFastLaunch(ctx, account, id, instanceType)
+	for ; err == nil; img, err = h.Images.Image(ctx, account, id) {
+		switch f := img.FastLaunch; {
+		case f == nil:
+			return errs.New(errs.Conflict, "", "fast launch was disabled meanwhile")
+		case f.State == records.FastFailed:
+			return errs.New(errs.Invalid, "", "%s", f.Problem)
+		case f.State == records.FastEnabled:
+			return nil
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(200 * time.Millisecond):
+		}
+	}
+	return err
+}
+
+func shownImage(img *records.Image) Image {
+	if img == nil {
+		return Image{}
+	}
+	return Image{ID: img.ID, Name: img.Name, State: img.State, SizeGiB: img.SizeGiB}
 }
 
 // ImagePart is a file of an image.
@@ -98,7 +176,7 @@ func writeImage(form *multipart.Writer, n NewImage, parts []ImagePart) error {
 }
 
 func (h *handler) warmImage(r *http.Request) (any, error) {
-	return nil, h.Backend.WarmImage(r.Context(), r.PathValue("id"), r.URL.Query().Get("type"))
+	return nil, h.warmAndWait(r.Context(), r.PathValue("id"), r.URL.Query().Get("type"))
 }
 
 // WarmImage enables fast launch and waits until the image is warm.

@@ -4,17 +4,12 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/kms"
 )
-
-// KeyBackend is the part of Backend for the key service.
-type KeyBackend interface {
-	CreateKey(ctx context.Context, n NewKey) (Key, error)
-	ListKeys(ctx context.Context, account string) ([]Key, error)
-	ChangeKey(ctx context.Context, c KeyChange) (Key, error)
-}
 
 // NewKey describes a key to create in the key service.
 type NewKey struct {
@@ -46,19 +41,27 @@ type Key struct {
 }
 
 func (h *handler) createKey(r *http.Request) (any, error) {
+	ctx := r.Context()
 	var n NewKey
 	if err := readJSON(r, &n); err != nil {
 		return nil, err
 	}
-	return h.Backend.CreateKey(r.Context(), n)
+	account, err := h.accountID(ctx, n.AccountID)
+	if err != nil {
+		return nil, err
+	}
+	k, err := h.Keys.CreateKey(ctx, kms.NewKey{Account: account, Alias: n.Alias, Description: n.Description, Shared: n.AccountID == ""})
+	return adminKey(&k), err
 }
 
 func (h *handler) listKeys(r *http.Request) (any, error) {
-	keys, err := h.Backend.ListKeys(r.Context(), r.URL.Query().Get("account"))
-	if keys == nil {
-		keys = []Key{}
+	ctx := r.Context()
+	all, err := h.Keys.ListKeys(ctx, r.URL.Query().Get("account"))
+	out := make([]Key, 0, len(all))
+	for i := range all {
+		out = append(out, adminKey(&all[i]))
 	}
-	return keys, err
+	return out, err
 }
 
 func (h *handler) changeKey(r *http.Request) (any, error) {
@@ -71,7 +74,30 @@ func (h *handler) changeKey(r *http.Request) (any, error) {
 	if err := readJSON(r, &c); err != nil {
 		return nil, err
 	}
-	return h.Backend.ChangeKey(r.Context(), c)
+	ctx := r.Context()
+	account, err := h.accountID(ctx, c.AccountID)
+	if err != nil {
+		return nil, err
+	}
+	var k kms.Key
+	switch c.Verb {
+	case "rotate":
+		k, err = h.Keys.RotateKey(ctx, account, c.Key)
+	case "reset":
+		if k, err = h.Keys.Resolve(ctx, account, c.Key); err == nil {
+			err = h.Keys.PutPolicy(ctx, k, kms.Policy{})
+		}
+	default:
+		k, err = h.Keys.SetEnabled(ctx, account, c.Key, c.Verb == "enable")
+	}
+	return adminKey(&k), err
+}
+
+func adminKey(k *kms.Key) Key {
+	return Key{
+		ID: k.ID, ARN: k.ARN, AccountID: k.Account, Aliases: slices.Clone(k.Aliases), Description: k.Description,
+		Managed: k.Managed, Shared: k.Shared, Enabled: k.Enabled, Created: k.Created, Rotated: k.Rotated, Versions: k.Versions,
+	}
 }
 
 // CreateKey creates a key in the key service.

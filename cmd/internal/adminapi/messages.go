@@ -16,7 +16,7 @@ func (h *handler) decodeMessage(r *http.Request) (any, error) {
 	if err := readJSON(r, &m); err != nil {
 		return nil, err
 	}
-	text, err := h.Backend.DecodeMessage(r.Context(), m.Encoded)
+	text, err := h.IAM.OpenMessage(m.Encoded)
 	return json.RawMessage(text), err
 }
 

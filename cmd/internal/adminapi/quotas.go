@@ -6,14 +6,8 @@ import (
 	"net/url"
 
 	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/object"
 )
-
-// QuotaBackend is the part of Backend for the quotas of buckets and accounts.
-type QuotaBackend interface {
-	SetQuota(ctx context.Context, q Quota) (Quota, error)
-	Quota(ctx context.Context, bucket, account string) (Quota, error)
-	ListQuotas(ctx context.Context) ([]Quota, error)
-}
 
 // Quota is the quota of a bucket or an account. A limit of 0 means none.
 type Quota struct {
@@ -33,22 +27,53 @@ func (h *handler) setQuota(r *http.Request) (any, error) {
 	if err := oneOf(q.Bucket, q.AccountID); err != nil {
 		return nil, err
 	}
-	return h.Backend.SetQuota(r.Context(), q)
+	ctx := r.Context()
+	limit := object.Quota{Objects: q.MaxObjects, Bytes: q.MaxBytes}
+	var err error
+	if q.Bucket != "" {
+		err = h.Objects.Quotas.SetBucketQuota(ctx, q.Bucket, limit)
+	} else if _, err = h.accountID(ctx, q.AccountID); err == nil {
+		err = h.Objects.Quotas.SetAccountQuota(ctx, q.AccountID, limit)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return h.quotaOf(ctx, q.Bucket, q.AccountID)
+}
+
+// quotaOf returns the quota of a bucket or, if bucket is empty, of an account.
+func (h *handler) quotaOf(ctx context.Context, bucket, account string) (Quota, error) {
+	var u object.QuotaUse
+	var err error
+	if bucket != "" {
+		u, err = h.Objects.Quotas.BucketQuota(ctx, bucket)
+	} else if _, err = h.accountID(ctx, account); err == nil {
+		u, err = h.Objects.Quotas.AccountQuota(ctx, account)
+	}
+	return adminQuota(&u), err
+}
+
+func adminQuota(u *object.QuotaUse) Quota {
+	return Quota{
+		Bucket: u.Bucket, AccountID: u.Account, MaxObjects: u.Objects, MaxBytes: u.Bytes,
+		UsedObjects: u.Used.Objects, UsedBytes: u.Used.Bytes,
+	}
 }
 
 func (h *handler) quota(r *http.Request) (any, error) {
 	bucket, account := r.URL.Query().Get("bucket"), r.URL.Query().Get("account")
 	if bucket == "" && account == "" {
-		all, err := h.Backend.ListQuotas(r.Context())
-		if all == nil {
-			all = []Quota{}
+		all, err := h.Objects.Quotas.Quotas(r.Context())
+		out := make([]Quota, len(all))
+		for i := range all {
+			out[i] = adminQuota(&all[i])
 		}
-		return all, err
+		return out, err
 	}
 	if err := oneOf(bucket, account); err != nil {
 		return nil, err
 	}
-	return h.Backend.Quota(r.Context(), bucket, account)
+	return h.quotaOf(r.Context(), bucket, account)
 }
 
 func oneOf(bucket, account string) error {

@@ -9,39 +9,18 @@ import (
 	"net/http"
 	"sync"
 	"time"
+
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/recovery"
 )
-
-// SnapshotBackend is the part of Backend that takes snapshots for backups.
-type SnapshotBackend interface {
-	// Snapshot takes a snapshot. It exists until release is called.
-	Snapshot(ctx context.Context) (s Snapshot, release func(), err error)
-}
-
-// Snapshot is the state of the server at one moment. It consists of folders on the server's machine, and on the other
-// members of its cluster.
-type Snapshot struct {
-	Taken      time.Time        `json:"taken"`
-	Store      string           `json:"store"` // folder with the files of the store
-	Devices    []SnapshotDevice `json:"devices"`
-	Partitions int              `json:"partitions"`     // number of partitions of the ring
-	Down       []string         `json:"down,omitempty"` // devices without a snapshot, and why
-}
-
-// SnapshotDevice is the snapshot of a device.
-type SnapshotDevice struct {
-	ID   uint16 `json:"id"`
-	Path string `json:"path"`
-
-	// For a device of another member, instead of Path.
-	Member  string `json:"member,omitempty"`
-	Address string `json:"address,omitempty"`
-	Number  uint64 `json:"number,omitempty"`
-}
 
 // snapshot responds with a snapshot and keeps it until the client closes the connection, which also happens when the
 // client dies.
 func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
-	s, release, err := h.Backend.Snapshot(r.Context())
+	s, release, err := h.TakeSnapshot(r.Context())
+	if errors.Is(err, recovery.ErrTooManySnapshots) {
+		err = errs.Wrap("admin.snapshot", errs.Limit, err)
+	}
 	if err != nil {
 		h.Logger.Error("snapshot failed", "err", err)
 		writeJSON(w, statusOf(err), failure{message(err)})
@@ -72,7 +51,7 @@ var ErrSnapshotEnded = errors.New("the server stopped, and with it the snapshot;
 
 // Snapshot takes a snapshot. It exists until release is called. If the server stops before, held is cancelled with the
 // cause ErrSnapshotEnded.
-func (c *Client) Snapshot(ctx context.Context) (s Snapshot, held context.Context, release func(), err error) {
+func (c *Client) Snapshot(ctx context.Context) (s recovery.Snapshot, held context.Context, release func(), err error) {
 	held, cancel := context.WithCancelCause(ctx)
 	defer func() {
 		if err != nil {

@@ -5,14 +5,10 @@ import (
 	"net/http"
 	"net/url"
 	"time"
-)
 
-// TargetBackend is the part of Backend for the targets of notifications and replicas.
-type TargetBackend interface {
-	PutTarget(ctx context.Context, t Target) error
-	ListTargets(ctx context.Context) ([]Target, error)
-	DeleteTarget(ctx context.Context, name string) error
-}
+	"github.com/aureole-cloud/aureole/core/delivery"
+	"github.com/aureole-cloud/aureole/core/iam"
+)
 
 // Target is a target of notifications or replicas. The secret can be set but not read.
 type Target struct {
@@ -30,11 +26,16 @@ type Target struct {
 }
 
 func (h *handler) listTargets(r *http.Request) (any, error) {
-	ts, err := h.Backend.ListTargets(r.Context())
-	if ts == nil {
-		ts = []Target{}
+	ctx := r.Context()
+	all, err := h.Targets.List(ctx)
+	out := make([]Target, 0, len(all))
+	for _, t := range all {
+		out = append(out, Target{
+			Name: t.Name, Kind: string(t.Kind), URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket, Region: t.Region,
+			AccessKey: t.AccessKey, Accounts: t.Accounts, Created: t.Created,
+		})
 	}
-	return ts, err
+	return out, err
 }
 
 func (h *handler) putTarget(r *http.Request) (any, error) {
@@ -43,11 +44,18 @@ func (h *handler) putTarget(r *http.Request) (any, error) {
 		return nil, err
 	}
 	t.Name = r.PathValue("name")
-	return nil, h.Backend.PutTarget(r.Context(), t)
+	if len(t.Accounts) == 0 {
+		_, root := h.IAM.Root()
+		t.Accounts = []string{root.Principal.AccountID}
+	}
+	return nil, h.Targets.Put(r.Context(), delivery.Target{
+		Name: t.Name, Kind: delivery.Kind(t.Kind), URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket, Region: t.Region,
+		AccessKey: t.AccessKey, Secret: iam.NewSecret(t.Secret), Accounts: t.Accounts,
+	})
 }
 
 func (h *handler) deleteTarget(r *http.Request) (any, error) {
-	return nil, h.Backend.DeleteTarget(r.Context(), r.PathValue("name"))
+	return nil, h.Targets.Delete(r.Context(), r.PathValue("name"))
 }
 
 // PutTarget adds a target, or replaces the one of the same name.

@@ -14,10 +14,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
-	"github.com/aureole-cloud/aureole/cmd/internal/recovery"
+	"github.com/aureole-cloud/aureole/core/object/collector"
 	"github.com/aureole-cloud/aureole/storage/backup"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 // passphraseEnv is the environment variable with the passphrase. There is no flag for it, because other users could see
@@ -168,7 +172,7 @@ or they are left out (--keys none; keep node.key elsewhere, no restore is of use
 }
 
 func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o recovery.Options, err error) {
-	o = recovery.Options{Keys: keys, Log: p.quiet()}
+	o = recovery.Options{Keys: keys, Log: p.quiet(), Program: buildinfo.Read().Version, References: objectBlobs}
 	if o.Folder, _, err = p.dataFolder(c); err != nil {
 		return o, err
 	}
@@ -189,6 +193,11 @@ func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o
 	return o, err
 }
 
+// objectBlobs implements recovery.Options.References.
+func objectBlobs(ctx context.Context, view kv.View, visit func(blobref.Ref, string) error) error {
+	return collector.References(ctx, view, func(r collector.Reference) error { return visit(r.Ref, r.Bucket+"/"+r.Key) })
+}
+
 // quiet returns a logger for packages of the server that a command uses.
 func (p *program) quiet() *slog.Logger {
 	return slog.New(slog.NewTextHandler(p.err, &slog.HandlerOptions{Level: slog.LevelError}))
@@ -196,7 +205,7 @@ func (p *program) quiet() *slog.Logger {
 
 // snapshot takes a snapshot through the running server, or of its folders if no server runs. The returned context is
 // cancelled if the snapshot ends early.
-func (p *program) snapshot(ctx context.Context, c *cobra.Command, o recovery.Options) (adminapi.Snapshot, context.Context, func() error, error) {
+func (p *program) snapshot(ctx context.Context, c *cobra.Command, o recovery.Options) (recovery.Snapshot, context.Context, func() error, error) {
 	s, release, err := recovery.TakeStopped(ctx, o.Folder, o.Log)
 	if !errors.Is(err, datadir.ErrInUse) {
 		return s, ctx, release, err

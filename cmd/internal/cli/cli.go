@@ -23,11 +23,10 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/buildinfo"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
-	"github.com/aureole-cloud/aureole/cmd/internal/recovery"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
@@ -150,7 +149,7 @@ func hintFor(err error) string {
 		return "Stop the other server, or give this one its own --data folder."
 	case errors.Is(err, errNoRepair):
 		return "Restore a backup by \"aureole restore\". Nothing was removed."
-	case errors.Is(err, local.ErrDamaged), errors.Is(err, local.ErrEmpty), errors.Is(err, recovery.ErrOtherStore):
+	case errors.Is(err, local.ErrDamaged), errors.Is(err, local.ErrEmpty), errors.Is(err, datadir.ErrOtherStore):
 		return "No data was removed. Run \"aureole repair DIR\" on the data folder to see what can be saved, or restore a backup by \"aureole restore\"."
 	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, backup.ErrNewerFormat):
 		return "Use the newer version of the program; nothing was changed."

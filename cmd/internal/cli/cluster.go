@@ -11,7 +11,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/recovery"
+	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 func (p *program) cluster() *cobra.Command {
@@ -25,7 +26,7 @@ func (p *program) cluster() *cobra.Command {
 	var force, instancesOnly bool
 	change := func(verb, short string) *cobra.Command {
 		return &cobra.Command{Use: verb + " MEMBER", Short: short, Args: args(1, "MEMBER"), RunE: func(c *cobra.Command, a []string) error {
-			return p.changeMember(c, adminapi.MemberChange{Verb: verb, Member: a[0], Force: force, InstancesOnly: instancesOnly})
+			return p.changeNode(c, cluster.Change{Verb: verb, Node: a[0], Force: force, InstancesOnly: instancesOnly})
 		}}
 	}
 	remove := change("remove", "Forget a member that is drained or lost")
@@ -35,13 +36,13 @@ func (p *program) cluster() *cobra.Command {
 	plan := &cobra.Command{
 		Use: "plan drain|remove|promote MEMBER", Short: "Show what a change would move, and change nothing", Args: args(2, "VERB MEMBER"),
 		RunE: func(c *cobra.Command, a []string) error {
-			return p.changeMember(c, adminapi.MemberChange{Verb: a[0], Member: a[1], Plan: true})
+			return p.changeNode(c, cluster.Change{Verb: a[0], Node: a[1], Plan: true})
 		},
 	}
-	joining := adminapi.MemberChange{Verb: "join", Member: "of a machine", Plan: true}
+	joining := cluster.Change{Verb: "join", Node: "of a machine", Plan: true}
 	join := &cobra.Command{
 		Use: "join", Short: "Show what one more machine would get", Args: args(0, ""),
-		RunE: func(c *cobra.Command, _ []string) error { return p.changeMember(c, joining) },
+		RunE: func(c *cobra.Command, _ []string) error { return p.changeNode(c, joining) },
 	}
 	join.Flags().StringVar(&joining.Zone, "zone", "", "its --member-zone")
 	join.Flags().Float64Var(&joining.Weight, "weight", 0, "size of its disk in `GiB`; that of the largest device if not given")
@@ -53,7 +54,7 @@ func (p *program) cluster() *cobra.Command {
 }
 
 func (p *program) clusterToken() *cobra.Command {
-	var in adminapi.Invitation
+	var in cluster.Invitation
 	c := &cobra.Command{
 		Use:   "token",
 		Short: "Print a token with which one more machine can join",
@@ -104,15 +105,15 @@ func (p *program) clusterStatus() *cobra.Command {
 	return c
 }
 
-func printCluster(w io.Writer, c adminapi.Cluster) {
-	if len(c.Members) == 0 {
+func printCluster(w io.Writer, c cluster.Status) {
+	if len(c.Nodes) == 0 {
 		fmt.Fprintln(w, `This server is alone. "aureole cluster token" lets another machine join.`)
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "MEMBER\tADDRESS\tSTATE\tVOTES\tLEADS\tDEVICES\tBLOBS\tVERSION\tHEALTH")
-	away, storing := false, len(c.Members)
-	for _, m := range c.Members {
+	away, storing := false, len(c.Nodes)
+	for _, m := range c.Nodes {
 		health := "up"
 		if !m.Up {
 			health, away = "away", away || !m.ComputeOnly
@@ -134,10 +135,10 @@ func printCluster(w io.Writer, c adminapi.Cluster) {
 		fmt.Fprintln(w, "Stop no further member. Start the one that is away, or if it is lost: aureole cluster remove --force MEMBER")
 	case storing == 1:
 		fmt.Fprintln(w, "One member has all data, and requests fail while it is away. Join two more without --compute-only to change that.")
-	case c.PendingCopies < 0:
+	case c.PendingReplicas < 0:
 		fmt.Fprintln(w, "Stop no member yet: the copies of blobs are being checked and completed.")
-	case c.PendingVotes > 0 || c.PendingCopies > 0:
-		fmt.Fprintf(w, "Stop no member yet: %d votes and %d copies of blobs are still to move.\n", c.PendingVotes, c.PendingCopies)
+	case c.PendingVotes > 0 || c.PendingReplicas > 0:
+		fmt.Fprintf(w, "Stop no member yet: %d votes and %d copies of blobs are still to move.\n", c.PendingVotes, c.PendingReplicas)
 	case c.Exposed > 0:
 		fmt.Fprintf(w, "Stop no member: %d partitions have all replicas on one machine. If that lasts, check replicas and zones in \"aureole ring\".\n", c.Exposed)
 	case c.Tolerates == 0:
@@ -147,22 +148,22 @@ func printCluster(w io.Writer, c adminapi.Cluster) {
 	}
 }
 
-func (p *program) changeMember(c *cobra.Command, change adminapi.MemberChange) error {
+func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 	cl, err := p.client(c)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	plan, err := cl.ChangeMember(c.Context(), change)
+	plan, err := cl.ChangeNode(c.Context(), change)
 	if err != nil {
 		return err
 	}
 	if change.HostOnly() || plan.Instances+plan.Volumes > 0 {
-		fmt.Fprintf(p.out, "%s has %d instances and %d volumes.\n", change.Member, plan.Instances, plan.Volumes)
+		fmt.Fprintf(p.out, "%s has %d instances and %d volumes.\n", change.Node, plan.Instances, plan.Volumes)
 	}
 	if !change.HostOnly() {
 		fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, about %d MiB.\nAfterwards: %d voters, and %d copies of each blob.\n",
-			change.Verb, change.Member, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Copies)
+			change.Verb, change.Node, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Replicas)
 	}
 	if change.Plan {
 		fmt.Fprintln(p.out, "Nothing was changed.")

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/cmd/internal/tlscert"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 func (p *program) env() *cobra.Command {

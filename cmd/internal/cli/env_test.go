@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/cmd/internal/tlscert"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // Whatever is in a secret, a shell must see just that.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 )
 
@@ -16,7 +16,7 @@ func (p *program) fence() *cobra.Command {
 	return &cobra.Command{Use: "fence", Hidden: true, Args: args(0, ""), RunE: func(*cobra.Command, []string) error { return fence.Keep(p.in) }}
 }
 
-func printHosts(w io.Writer, hosts []adminapi.Host) {
+func printHosts(w io.Writer, hosts []cluster.HostStatus) {
 	if len(hosts) == 0 {
 		return
 	}

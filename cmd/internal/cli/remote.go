@@ -10,7 +10,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // addRemoteFlags adds the flags that a command needs to find the server.

@@ -12,9 +12,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
-	"github.com/aureole-cloud/aureole/cmd/internal/recovery"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -65,13 +64,13 @@ restored by "aureole restore" has it still. With --accept-loss it goes on with w
 
 // checkCopies refuses the repair of a store that has a better copy.
 func checkCopies(ctx context.Context, dir *datadir.Dir) error {
-	newest, c := recovery.NewestCopies(dir), local.Default("")
+	newest, c := datadir.NewestCopies(dir), local.Default("")
 	if !slices.Contains(newest, dir.Store()) {
 		return errors.New("the store has three copies, and this one may be outdated; mount the other folders, or name one of them")
 	}
 	c.MustExist = true
 	for _, other := range newest {
-		if other != dir.Store() && recovery.VerifyStore(ctx, c, other) == nil {
+		if other != dir.Store() && datadir.VerifyStore(ctx, c, other) == nil {
 			return fmt.Errorf("the copy of the store in %s is whole, and a start replaces those that are damaged", other)
 		}
 	}
@@ -88,7 +87,7 @@ func repairStore(w io.Writer, log *slog.Logger, dir *datadir.Dir, accept bool) e
 	c := local.Default(dir.Store())
 	c.Logger = log
 	var names object.RowNames
-	var age recovery.Age
+	var age datadir.Age
 	r, err := local.Repair(c, local.RepairOptions{Accept: accept, Row: func(s kv.Shard, row, value []byte) {
 		names.Learn(s, row, value)
 		age.Learn(s, row, value)

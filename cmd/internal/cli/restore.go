@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/recovery"
+	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 func (p *program) restore() *cobra.Command {

@@ -5,7 +5,7 @@
 // file (tls-cert). An unknown key or an invalid value is an error that names the key and its source. Load returns only a
 // Config that has passed Validate.
 //
-// The package opens only the YAML file. It does not know how the parts of the server use the settings.
+// The package also divides the memory and the file descriptors of the process ([Limits]). It opens no part of the server.
 package config
 
 import (
@@ -19,6 +19,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compat"
 )
 
@@ -77,6 +78,7 @@ type Config struct {
 	TerminatedFor  time.Duration // how long terminated instances stay visible
 	RoleRotation   time.Duration // after which an instance gets new credentials
 
+	OIDCPlainHTTP bool     // identity providers on other machines may be reached without TLS
 	OIDCAddresses []string // ranges that identity providers of all accounts may be in, besides public addresses
 
 	TLSCert       string   // PEM file with the certificate chain
@@ -318,8 +320,8 @@ func (c *Config) validateMachines() error {
 		return fmt.Errorf("host-zone: %q is none of %v", c.HostZone, c.ZoneNames())
 	case c.ElectionTimeout < 200*time.Millisecond || c.ElectionTimeout > 30*time.Second:
 		return fmt.Errorf("election-timeout: %v is not between 200ms and 30s", c.ElectionTimeout)
-	case CheckClusterAddress(c.ClusterAddress) != nil:
-		return CheckClusterAddress(c.ClusterAddress)
+	case cluster.CheckAddress(c.ClusterAddress) != nil:
+		return cluster.CheckAddress(c.ClusterAddress)
 	case c.RoleRotation <= 0 || c.RoleRotation > 6*time.Hour:
 		return fmt.Errorf("role-rotation: %v is not between 0 and 6h", c.RoleRotation)
 	case c.TerminatedFor <= 0:
@@ -409,13 +411,4 @@ func oneOf(s string, allowed []string) bool {
 		}
 	}
 	return false
-}
-
-// CheckClusterAddress returns an error if an address is given that other machines cannot call.
-func CheckClusterAddress(address string) error {
-	host, _, err := net.SplitHostPort(address)
-	if address != "" && (err != nil || host == "" || net.ParseIP(host).IsUnspecified()) {
-		return fmt.Errorf("cluster-address: %q is not the host:port by which other members reach this one, such as 192.0.2.1:9002", address)
-	}
-	return nil
 }

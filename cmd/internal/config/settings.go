@@ -115,6 +115,8 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.AccessLog }},
 		{Name: "oidc-addresses", Usage: "`range` of private addresses that OpenID Connect providers of all accounts may have; repeatable",
 			field: func(c *Config) any { return &c.OIDCAddresses }},
+		{Name: "oidc-plain-http", Usage: "accept OpenID Connect providers at http:// URLs on other machines; their keys can be forged on the way",
+			field: func(c *Config) any { return &c.OIDCPlainHTTP }},
 		{Name: "audit", Usage: "`calls` to record in CloudTrail's format: management, all (also those about objects) or off",
 			field: func(c *Config) any { return &c.Audit }},
 		{Name: "audit-size", Usage: "`size` of the audit's files, for management and for data each", field: func(c *Config) any { return (*size)(&c.AuditSize) }},

@@ -2,27 +2,19 @@ package server
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"log/slog"
 	"net"
-	"net/http"
-	"sync"
-	"time"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/storage/recovery"
 )
-
-// adminServers are the two servers for operators: one for the admin API, on the socket in the data folder, and one for
-// health and metrics, on the admin listener.
-type adminServers struct {
-	servers []*http.Server
-	serving sync.WaitGroup
-	gate    gate
-}
 
 // openAdmin starts the servers for operators. This is done early, so that operators can distinguish a slow start from a
 // dead process.
@@ -30,18 +22,19 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	s.registry = prometheus.NewRegistry()
 	log := s.log.With("part", "admin")
 	c := adminapi.Config{
-		Backend: (*backend)(s), Pprof: s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
+		NotReady: s.notReady, Limits: s.warnings, Pprof: s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
 		Metrics: promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{
 			ErrorLog:      slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
 			ErrorHandling: promhttp.ContinueOnError, // if the store is damaged, serve the metrics that are still available
 		}),
 	}
-	s.onClose("admin API", s.admin.stop)
+	if host, _, err := net.SplitHostPort(s.cfg.AdminListen); err == nil {
+		c.Hosts = append([]string{host}, c.Hosts...)
+	}
+	s.admin = adminapi.NewServer(c)
+	s.onClose("admin API", s.admin.Stop)
 	if s.adminListener != nil {
-		if host, _, err := net.SplitHostPort(s.cfg.AdminListen); err == nil {
-			c.Hosts = append([]string{host}, c.Hosts...)
-		}
-		s.admin.serve(adminapi.NewServer(c, adminapi.StatusHandler(c)), httpd.NewClients(adminConnections, 0, nil).Listener(s.adminListener))
+		s.admin.ServeStatus(httpd.NewClients(config.AdminConnections, 0, nil).Listener(s.adminListener))
 	}
 	socket, err := s.dir.ListenAdmin(ctx)
 	if err != nil {
@@ -49,28 +42,52 @@ func (s *Server) openAdmin(ctx context.Context) error {
 		log.Error("no socket for the admin API: aureole admin, ring and image will not find this server", "err", err)
 		return nil
 	}
-	s.admin.serve(adminapi.NewServer(c, adminapi.NewHandler(c)), socket)
+	s.admin.ServeAPI(socket)
 	return nil
 }
 
-func (a *adminServers) serve(h *http.Server, l net.Listener) {
-	h.Handler = a.gate.guard(h.Handler)
-	a.servers = append(a.servers, h)
-	a.serving.Go(func() { _ = h.Serve(l) }) // returns when stop closes the server
+// enableAdmin gives the admin API its services, once all of them are open.
+func (s *Server) enableAdmin() {
+	snapshots := &recovery.Snapshotter{Store: s.store, Pool: s.devices.Manager.Pool(), Dir: s.dir.Snapshots()}
+	s.admin.Enable(adminapi.Services{
+		IAM: s.iam, Keys: s.keys, Objects: s.objects, Targets: s.targets,
+		Compute: s.compute.Instances, Images: s.compute.Images,
+		Node: s.node, Cluster: s.cluster, Store: s.store, Devices: s.devices, Repairer: s.repairer,
+		CatchUp: s.store.CatchUp, PerformIAM: s.identity.Perform, Why: s.denials.Why,
+		TakeSnapshot: func(ctx context.Context) (recovery.Snapshot, func(), error) {
+			if err := s.node.RequireStore("make a backup"); err != nil {
+				return recovery.Snapshot{}, nil, err
+			}
+			return snapshots.Take(ctx)
+		},
+	})
 }
 
-// stop stops the servers. It cancels running requests and waits until their handlers have ended, because these use parts
-// that are closed next.
-func (a *adminServers) stop() error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	var failed error
-	for _, h := range a.servers {
-		if h.Shutdown(ctx) != nil {
-			failed = errors.Join(failed, h.Close())
+// notReady collects the reasons why requests cannot be served.
+func (s *Server) notReady() (reasons []string) {
+	// server.json must exist before the server counts as ready, because a user who has waited for that may run a command
+	// that reads the file.
+	if !s.announced.Load() {
+		return []string{"starting"}
+	}
+	if s.host.Starting() {
+		reasons = append(reasons, "the machines of this host are being opened")
+	}
+	if s.draining.Load() {
+		reasons = append(reasons, "stopping")
+	}
+	if err := s.store.Err(); err != nil {
+		reasons = append(reasons, fmt.Sprintf("the store takes no writes: %v", err))
+	}
+	for _, err := range []error{s.node.Check(context.Background()), s.devices.Err()} {
+		if err != nil {
+			reasons = append(reasons, err.Error())
 		}
 	}
-	a.gate.close()
-	a.serving.Wait()
-	return failed
+	return reasons
+}
+
+// warnings collects what does not work although requests can be served.
+func (s *Server) warnings() []string {
+	return slices.Concat(s.storeFiles.Warnings(), s.cluster.Warnings(), s.devices.Warnings(), s.host.Warnings())
 }

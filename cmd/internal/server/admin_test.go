@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // The admin listener answers whoever reaches it, so one address may not take all that the process has for it.
@@ -86,4 +86,71 @@ func TestReadyNamesDevicesAway(t *testing.T) {
 	if err := r.wait(t); err != nil {
 		t.Error(err)
 	}
+}
+
+func TestAdminCallsReachTheServices(t *testing.T) {
+	cfg := settings(t.TempDir())
+	r := withBucket(t, cfg)
+	ctx := t.Context()
+	c := adminapi.NewClient(func(ctx context.Context) (net.Conn, error) { return datadir.DialAdmin(ctx, cfg.Data[0]) })
+	defer c.Close()
+
+	want := adminapi.NewDevice{Path: t.TempDir(), Zone: "z", Weight: 2}
+	if p, err := c.Plan(ctx, adminapi.Change{Verb: "add", Device: &want}); err != nil || p.Moves == 0 {
+		t.Errorf("Plan = %+v, %v; want moves to the new device", p, err)
+	}
+	if d, err := c.AddDevice(ctx, want); err != nil || d.ID != 2 || d.Path != want.Path || d.Zone != "z" || d.Weight != 2 {
+		t.Errorf("AddDevice = %+v, %v; want device 2 with %+v", d, err, want)
+	}
+	testutil.MustGet(c.AddDevice(ctx, adminapi.NewDevice{Path: t.TempDir()}))(t)
+	for _, step := range [][2]string{{"weight", "active"}, {"drain", "draining"}, {"activate", "active"}, {"fail", "failed"}, {"remove", "failed"}} {
+		d, err := c.ChangeDevice(ctx, adminapi.Change{Verb: step[0], ID: 2, Weight: 3})
+		if err != nil || d.ID != 2 || d.Weight != 3 || d.State != step[1] {
+			t.Errorf("%s returned %+v, %v; want device 2 with weight 3, %s", step[0], d, err, step[1])
+		}
+	}
+	if ring, err := c.Ring(ctx); err != nil || len(ring.Devices) != 2 || ring.Devices[1].ID != 3 {
+		t.Errorf("Ring = %+v, %v; want the devices 1 and 3", ring, err)
+	}
+
+	root, err := c.CreateAccount(ctx, adminapi.NewUser{Name: "ann", AccessKeyID: "AKIDANN", SecretAccessKey: "ann-secret"})
+	if err != nil || root.Name != "ann" || root.SecretAccessKey != "ann-secret" {
+		t.Errorf("CreateAccount = %+v, %v; want ann with her secret", root, err)
+	}
+	if all, err := c.ListQuotas(ctx); err != nil || all == nil || len(all) != 0 {
+		t.Errorf("ListQuotas = %+v, %v; want an empty list", all, err)
+	}
+	if q, err := c.SetQuota(ctx, adminapi.Quota{Bucket: "bucket", MaxBytes: 9}); err != nil || q.Bucket != "bucket" || q.MaxBytes != 9 {
+		t.Errorf("SetQuota = %+v, %v; want 9 bytes for the bucket", q, err)
+	}
+	if q, err := c.Quota(ctx, "", root.AccountID); err != nil || q.AccountID != root.AccountID {
+		t.Errorf("Quota = %+v, %v; want the quota of account %s", q, err, root.AccountID)
+	}
+	var refusal *adminapi.Error
+	if m, err := c.DecodeMessage(ctx, "abc"); !errors.As(err, &refusal) || refusal.Status != http.StatusBadRequest {
+		t.Errorf("DecodeMessage of a forged message = %s, %v; want status 400", m, err)
+	}
+
+	key := testutil.MustGet(c.CreateKey(ctx, adminapi.NewKey{AccountID: root.AccountID, Alias: "alias/x"}))(t)
+	if all, err := c.ListKeys(ctx, root.AccountID); err != nil || len(all) != 1 || all[0].ID != key.ID {
+		t.Errorf("ListKeys = %+v, %v; want only key %s", all, err, key.ID)
+	}
+	k, err := c.ChangeKey(ctx, adminapi.KeyChange{Verb: "rotate", AccountID: root.AccountID, Key: "alias/x"})
+	if err != nil || k.ID != key.ID || k.Versions != 2 {
+		t.Errorf("rotating alias/x returned %+v, %v; want key %s with 2 versions", k, err, key.ID)
+	}
+
+	testutil.Must(t, c.PutTarget(ctx, adminapi.Target{Name: "a.b", Kind: "webhook", URL: "http://h", Secret: "s"}))
+	if all, err := c.ListTargets(ctx); err != nil || len(all) != 1 || all[0].URL != "http://h" || all[0].Secret != "" {
+		t.Errorf("ListTargets = %+v, %v; want a.b without its secret", all, err)
+	}
+	testutil.Must(t, c.DeleteTarget(ctx, "a.b"))
+	if all, err := c.ListTargets(ctx); err != nil || len(all) != 0 {
+		t.Errorf("ListTargets after the deletion = %+v, %v; want none", all, err)
+	}
+	if result, err := c.RunTask(ctx, "scrub"); err != nil || result.Task != "scrub" {
+		t.Errorf("RunTask = %+v, %v; want the result of a scrub", result, err)
+	}
+	r.stop()
+	testutil.Must(t, r.wait(t))
 }

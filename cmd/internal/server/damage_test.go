@@ -24,8 +24,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 var (

@@ -6,10 +6,10 @@ import (
 	"net"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/cmd/internal/tlscert"
 	"github.com/aureole-cloud/aureole/s3api"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // listen opens the listeners before the slow parts of the start. Connections wait in the backlog until Run is called.

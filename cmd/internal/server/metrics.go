@@ -9,7 +9,7 @@ import (
 
 // registerMetrics registers the metrics of all parts.
 func (s *Server) registerMetrics() error {
-	if err := s.registry.Register(observe.Cluster{Shards: s.shards, Node: s.member.node.Load, Differing: s.member.differing.Load}); err != nil {
+	if err := s.registry.Register(observe.Cluster{Shards: s.cluster.Shards, Node: s.node.Peer, Differing: s.cluster.DifferingShards}); err != nil {
 		return err
 	}
 	return errors.Join(s.registry.Register(observe.Background(s.objects.Background)), s.registry.Register(observe.Instances{Count: s.compute.Instances.Count}), observe.Register(s.registry, observe.Sources{
@@ -17,8 +17,8 @@ func (s *Server) registerMetrics() error {
 		Requests: s.requests,
 		Conns:    s.front.Conns,
 		Store:    s.store.Usage,
-		Devices:  s.manager.Pool().Usage,
-		Ring:     s.manager.Ring,
+		Devices:  s.devices.Manager.Pool().Usage,
+		Ring:     s.devices.Manager.Ring,
 		Repair:   s.repairer.Counters(),
 	}))
 }

@@ -10,7 +10,7 @@
 // starts if a device is missing, as long as there is a quorum for writes, and if the hypervisor is missing, which it waits
 // for in the background.
 //
-// The package contains no logic of S3 or of the storage.
+// The package only opens, connects and closes. Rules and background work belong to the packages that it connects.
 package server
 
 import (
@@ -22,8 +22,8 @@ import (
 	"io/fs"
 	"log/slog"
 	"net"
+	"net/netip"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -31,23 +31,26 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
+	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
-	"github.com/aureole-cloud/aureole/cmd/internal/recovery"
+	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/delivery"
+	"github.com/aureole-cloud/aureole/core/host"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/systembucket"
 	"github.com/aureole-cloud/aureole/s3api"
-	"github.com/aureole-cloud/aureole/storage/cluster"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
-	"github.com/aureole-cloud/aureole/storage/mirror"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
@@ -60,18 +63,17 @@ type Server struct {
 	cfg config.Config
 	log *slog.Logger
 
-	dir      *datadir.Dir
-	sealer   *iam.Sealer
-	store    *cluster.Store
-	mirror   *mirror.FS // nil if the store has one copy
-	spares   []string   // the other data folders with a copy
-	member   membership
-	started  time.Time
-	iam      *iam.Service
-	keys     *kms.Service
-	manager  *repair.Manager
-	objects  *object.Service
-	repairer *repair.Repairer
+	dir        *datadir.Dir
+	sealer     *iam.Sealer
+	storeFiles *datadir.Store
+	store      *membership.Store
+	node       *cluster.Node
+	cluster    *cluster.Service
+	iam        *iam.Service
+	keys       *kms.Service
+	devices    *datadir.Devices
+	objects    *object.Service
+	repairer   *repair.Repairer
 
 	targets   *delivery.Targets
 	publisher *delivery.Publisher
@@ -79,8 +81,10 @@ type Server struct {
 	networks  *network.Service
 	types     *instancetype.Catalogue
 	compute   *controlplane.Services
-	machines  machines
-	images    *systemObjects
+	host      host.Supervisor
+	hostKeys  host.Keys
+	hostCalls cluster.HostCalls
+	images    *systembucket.Bucket
 	s3        *s3api.Server
 	identity  *queryserver.Server
 	denials   observe.Denials
@@ -93,19 +97,15 @@ type Server struct {
 	tls                                      *tls.Config
 	info                                     datadir.Server
 
-	audit    auditTrail
-	limits   limits
+	audit    *audit.Trail
+	limits   config.Limits
 	clients  *httpd.Clients
 	registry *prometheus.Registry
-	admin    adminServers
+	admin    *adminapi.Server
 
-	deviceErrors sync.Map // device id -> why it could not be opened
-
-	opened    atomic.Bool
 	announced atomic.Bool // server.json exists
 	draining  atomic.Bool
-	snapshots atomic.Int32 // number of snapshots in use
-	closers   []closer     // in the order in which the parts were opened
+	closers   []closer // in the order in which the parts were opened
 }
 
 // closer closes one part.
@@ -120,12 +120,13 @@ func (s *Server) onClose(what string, f func() error) { s.closers = append(s.clo
 // for a majority, also if it loses that halfway.
 func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (*Server, error) {
 	for {
-		s := &Server{cfg: cfg, log: log, started: time.Now()}
+		s := &Server{cfg: cfg, log: log}
 		err := s.open(ctx)
 		if err == nil {
 			return s, nil
 		}
-		noMajority := s.member.node.Load() != nil && (errors.Is(err, kv.ErrUnavailable) || errors.Is(err, kv.ErrUnknownOutcome))
+		noMajority := s.node != nil && s.node.Peer() != nil &&
+			(errors.Is(err, kv.ErrUnavailable) || errors.Is(err, kv.ErrUnknownOutcome))
 		if err = errors.Join(err, s.close()); !noMajority || !peer.Sleep(ctx, time.Second) {
 			return nil, err
 		}
@@ -134,21 +135,22 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (*Server, er
 }
 
 func (s *Server) open(ctx context.Context) error {
-	s.openLimits()
+	s.limits = s.cfg.Limits()
+	s.log.Debug("limits", "limits", s.limits)
+	s.clients = httpd.NewClients(s.limits.Connections, s.limits.UnauthenticatedBytes, prefixes(s.cfg.SharedAddresses))
 	for _, step := range []func(context.Context) error{
-		s.openDir, s.listen, s.openAdmin, s.join, s.openSealer, s.openTLS, s.openStore, s.openCluster,
+		s.openDir, s.listen, s.openAdmin, s.join, s.openSealer, s.openTLS, s.openStore, s.resumeNode,
 		s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
-		s.openNetwork, s.openCompute, s.openMachines, s.openAudit, s.openFront, s.openDuties,
+		s.openNetwork, s.openCompute, s.openCluster, s.openMachines, s.openAudit, s.openFront, s.activateNode,
 	} {
 		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(s.registerMetrics(), recovery.NoteStart(ctx, s.store, s.dir)); err != nil {
+	if err := errors.Join(s.registerMetrics(), s.storeFiles.RecordStart(ctx)); err != nil {
 		return err
 	}
-	s.writeSpares()
-	s.opened.Store(true)
+	s.enableAdmin()
 	return nil
 }
 
@@ -175,31 +177,58 @@ func (s *Server) openSealer(context.Context) error {
 }
 
 func (s *Server) openStore(ctx context.Context) (err error) {
-	c := local.Default(s.dir.Store())
-	c.WatchBytes = 16 << 20       // a launch of 5,000 instances, so that a host that falls behind need not list all rows again
-	c.MustExist = s.dir.Started() // from then on, an empty folder means that the store was lost
-	c.CacheBytes = s.cfg.CacheSize
-	c.OpenFiles = s.limits.storeFiles
-	c.Logger = s.log.With("part", "store")
-	if err := s.mirrorStore(ctx, &c); err != nil {
+	c := datadir.StoreConfig{Engine: local.Default(""), DataDirs: s.cfg.Data, Replicas: s.cfg.StoreCopies, Logger: s.log}
+	c.Engine.WatchBytes = 16 << 20 // a launch of 5,000 instances, so that a host that falls behind need not list all rows again
+	c.Engine.CacheBytes, c.Engine.OpenFiles = s.cfg.CacheSize, s.limits.StoreFiles
+	if s.storeFiles, err = datadir.OpenStore(ctx, s.dir, c); err != nil {
 		return err
 	}
-	state, err := local.Open(c)
+	s.store = s.storeFiles.KV
+	s.onClose("store", s.storeFiles.Close)
+	return nil
+}
+
+func (s *Server) openDevices(ctx context.Context) (err error) {
+	c := datadir.DevicesConfig{
+		Store: s.store, Replicas: s.cfg.Replicas, Zone: s.cfg.MemberZone, Joined: s.node.Joined(),
+		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log,
+	}
+	if !s.node.ComputeOnly() {
+		c.DataDirs = s.cfg.Data
+	}
+	if s.devices, err = datadir.OpenDevices(ctx, s.dir, c); err != nil {
+		return err
+	}
+	s.onClose("devices", s.devices.Close)
+	s.node.ServeDevices(s.devices.Manager.Pool())
+	return s.devices.ApplyConfig(ctx)
+}
+
+func (s *Server) openKeys(ctx context.Context) (err error) {
+	s.keys, err = kms.Open(ctx, kms.Config{Store: s.store, Sealer: s.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms")})
 	if err != nil {
-		if errors.Is(err, local.ErrNewerFormat) {
-			err = fmt.Errorf("%w: %w", datadir.ErrNewerSchema, err)
-		}
 		return err
 	}
-	s.store = cluster.NewStore(state)
-	s.onClose("store", s.store.Close)
-	return recovery.CheckAge(ctx, s.store, s.dir)
+	s.onClose("keys", s.keys.Close)
+	return nil
+}
+
+func (s *Server) openTargets(context.Context) error {
+	_, root := s.iam.Root()
+	s.targets = delivery.NewTargets(s.store, s.sealer, root.Principal.AccountID)
+	s.publisher, s.replicas = delivery.NewPublisher(s.targets), delivery.NewReplicator(s.targets)
+	s.onClose("targets", func() error {
+		s.publisher.Close()
+		s.replicas.Close()
+		return nil
+	})
+	return nil
 }
 
 func (s *Server) openIAM(ctx context.Context) error {
 	var err error
 	s.iam, err = iam.Open(ctx, iam.Config{
-		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.S3Dialect == "ceph",
+		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
 		ProviderAddresses: prefixes(s.cfg.OIDCAddresses),
 		Root: iam.RootOptions{
 			AccessKeyID: s.cfg.RootAccessKeyID, Secret: iam.NewSecret(s.cfg.RootSecretAccessKey), AccountID: s.cfg.RootAccountID,
@@ -215,10 +244,10 @@ func (s *Server) openIAM(ctx context.Context) error {
 func (s *Server) openObjects(ctx context.Context) (err error) {
 	ownership, _ := object.ParseOwnership(s.cfg.DefaultOwnership) // validated
 	s.objects, err = object.Open(ctx, object.Config{
-		Store: s.store, Blobs: s.manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
+		Store: s.store, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
 		InlineLimit: cmp.Or(int(s.cfg.InlineLimit), -1),
 		Publisher:   s.publisher, Replicator: s.replicas, Workers: true, LifecycleDay: s.cfg.LifecycleDay,
-		MaxUploads: s.limits.uploads, Node: s.dir.ID(),
+		MaxUploads: s.limits.Uploads, Node: s.dir.ID(),
 		MinimumTransition: s.cfg.DefaultTransition,
 		Ownership:         ownership, BlockPublic: s.cfg.BlockPublicAccess,
 		Keys: s.keys, DefaultEncryption: s.defaultEncryption(), Dialect: s.dialect(),
@@ -253,13 +282,21 @@ func (s *Server) openRepair(context.Context) (err error) {
 	if s.dir.KeepOrphans() {
 		owners = nil // without owners no blob is removed: the records that refer to them may be lost
 	}
-	if s.repairer, err = repair.New(c, s.manager.Pool(), s.objects.Collector, owners); err != nil {
+	if s.repairer, err = repair.New(c, s.devices.Manager.Pool(), s.objects.Collector, owners); err != nil {
 		return err
 	}
-	s.manager.Attach(s.repairer)
+	s.devices.Manager.Attach(s.repairer)
 	s.repairer.Start()
 	s.onClose("repair", func() error { s.repairer.Stop(); return nil })
 	return nil
+}
+
+// prefixes parses ranges of addresses that Validate has checked.
+func prefixes(ranges []string) (all []netip.Prefix) {
+	for _, r := range ranges {
+		all = append(all, netip.MustParsePrefix(r))
+	}
+	return all
 }
 
 // Info returns the addresses of the server.
@@ -287,7 +324,7 @@ func (s *Server) Run(ctx context.Context, force <-chan struct{}) error {
 	s.log.Info("stopping", "timeout", s.cfg.ShutdownTimeout)
 	err = errors.Join(err, s.drain(force), s.dir.RemoveServer())
 	<-failed
-	return errors.Join(err, s.admin.stop(), s.close())
+	return errors.Join(err, s.admin.Stop(), s.close())
 }
 
 // serveAll serves the listeners until they are shut down. If one of them fails, it closes the other as well.

@@ -22,9 +22,9 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // Whatever a server started must have ended with it. fasthttp keeps one clock for the process, and the sweeper of a

@@ -38,7 +38,7 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 		s.registry.Register(requests),
 		r.Add(s.identity, err),
 		r.Add(s.newEC2(c)),
-		r.Add(cloudtrail.New(c, s.audit.management)),
+		r.Add(cloudtrail.New(c, s.audit.Management)),
 		r.Add(ebs.New(c, s.compute.Snapshots, s.compute.Instances)),
 		r.Add(kms.New(c, s.keys)),
 		r.Add(organizations.New(c)),

@@ -18,7 +18,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/aureole-cloud/aureole/cmd/internal/datadir"
+	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 // Lifetimes of the certificates. Clients refuse server certificates that are valid for more than 398 days.

@@ -1,0 +1,134 @@
+package adminapi
+
+import (
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+
+	"github.com/aureole-cloud/aureole/core/errs"
+)
+
+// maxBody is the maximum size of a request body.
+const maxBody = 64 << 10
+
+// handler serves the admin API of a server that has started.
+type handler struct {
+	Services
+	Logger *slog.Logger
+}
+
+// routes returns the handler for all paths below /admin/.
+func (h *handler) routes() http.Handler {
+	admin := http.NewServeMux()
+	for pattern, f := range map[string]func(*http.Request) (any, error){
+		"GET /admin/v1/cluster":                   h.clusterStatus,
+		"POST /admin/v1/cluster/tokens":           h.invite,
+		"POST /admin/v1/cluster/changes":          h.changeNode,
+		"GET /admin/v1/ring":                      h.ring,
+		"POST /admin/v1/ring/devices":             h.addDevice,
+		"POST /admin/v1/ring/devices/{id}/{verb}": h.changeDevice,
+		"DELETE /admin/v1/ring/devices/{id}":      h.changeDevice,
+		"POST /admin/v1/ring/plan":                h.plan,
+		"GET /admin/v1/targets":                   h.listTargets,
+		"PUT /admin/v1/targets/{name}":            h.putTarget,
+		"DELETE /admin/v1/targets/{name}":         h.deleteTarget,
+		"POST /admin/v1/tasks/{name}":             h.runTask,
+		"GET /admin/v1/accounts":                  h.listAccounts,
+		"POST /admin/v1/accounts":                 h.createAccount,
+		"DELETE /admin/v1/accounts/{id}/root":     h.deleteRoot,
+		"GET /admin/v1/denials/{id}":              h.why,
+		"PUT /admin/v1/accounts/{id}/closed":      h.setAccountClosed,
+		"PUT /admin/v1/accounts/{id}/mirror":      h.setAccountMirror,
+		"PUT /admin/v1/images/{id}/warm":          h.warmImage,
+		"GET /admin/v1/keys":                      h.listKeys,
+		"POST /admin/v1/keys":                     h.createKey,
+		"POST /admin/v1/authorization-messages":   h.decodeMessage,
+		"GET /admin/v1/quotas":                    h.quota,
+		"PUT /admin/v1/quotas":                    h.setQuota,
+		"POST /admin/v1/keys/{verb}":              h.changeKey,
+	} {
+		admin.HandleFunc(pattern, h.respond(f))
+	}
+	admin.HandleFunc("POST /admin/v1/iam/{account}", h.iam)
+	admin.HandleFunc("POST /admin/v1/images", h.addImage)
+	admin.HandleFunc("POST /admin/v1/snapshots", h.snapshot)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != clusterPath { // the status of the cluster is needed most when there is no majority
+			if err := h.CatchUp(r.Context()); err != nil {
+				writeJSON(w, http.StatusServiceUnavailable, failure{err.Error()})
+				return
+			}
+		}
+		admin.ServeHTTP(w, r)
+	})
+}
+
+// respond returns a handler that encodes the result of f as JSON, or its error as a status and a message.
+func (h *handler) respond(f func(*http.Request) (any, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+		v, err := f(r)
+		if err != nil {
+			status := statusOf(err)
+			if status == http.StatusInternalServerError {
+				h.Logger.Error("admin request failed", "method", r.Method, "path", r.URL.Path, "err", err)
+			}
+			writeJSON(w, status, failure{message(err)})
+			return
+		}
+		if v == nil {
+			w.WriteHeader(http.StatusNoContent)
+			return
+		}
+		writeJSON(w, http.StatusOK, v)
+	}
+}
+
+func statusOf(err error) int {
+	switch errs.KindOf(err) {
+	case errs.Invalid, errs.TooLarge, errs.Limit:
+		return http.StatusBadRequest
+	case errs.NotFound:
+		return http.StatusNotFound
+	case errs.Exists, errs.Conflict, errs.Precondition:
+		return http.StatusConflict
+	case errs.Unavailable, errs.Canceled, errs.NoSpace:
+		return http.StatusServiceUnavailable
+	case errs.NotImplemented:
+		return http.StatusNotImplemented
+	}
+	return http.StatusInternalServerError
+}
+
+// message returns the text of an error for the operator. It includes the causes, since the operator has access to the
+// machine anyway.
+func message(err error) string {
+	var e *errs.E
+	switch {
+	case !errors.As(err, &e) || e.Msg == "" && e.Err == nil:
+		return err.Error()
+	case e.Msg == "":
+		return e.Err.Error()
+	case e.Err == nil:
+		return e.Msg
+	}
+	return e.Msg + ": " + e.Err.Error()
+}
+
+// readJSON decodes the body into v. It refuses unknown fields.
+func readJSON(r *http.Request, v any) error {
+	d := json.NewDecoder(r.Body)
+	d.DisallowUnknownFields()
+	if err := d.Decode(v); err != nil {
+		return errs.New(errs.Invalid, "", "the body is not the expected JSON: %v", err)
+	}
+	return nil
+}
+
+func writeJSON(w http.ResponseWriter, status int, v any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(status)
+	json.NewEncoder(w).Encode(v) // an error means that the client has closed the connection
+}

@@ -1,0 +1,243 @@
+package adminapi
+
+import (
+	"context"
+	"net/http"
+	"strconv"
+
+	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// Ring is the state of the ring.
+type Ring struct {
+	Version      uint64   `json:"version"`
+	Partitions   int      `json:"partitions"`
+	Replicas     int      `json:"replicas"` // the configured number
+	Width        int      `json:"width"`    // replicas per partition that the present devices allow
+	Quorum       int      `json:"quorum"`
+	Balance      float64  `json:"balance"`       // largest deviation of a device from its share, in percent
+	Dispersion   float64  `json:"dispersion"`    // partitions whose replicas are not spread as widely as possible, in percent
+	Overload     float64  `json:"overload"`      // how much more than its weight a device may get
+	PendingMoves int      `json:"pendingMoves"`  // replicas that further steps are still to move
+	PendingCopy  int64    `json:"pendingCopies"` // blobs to copy; -1 until this version of the ring was checked
+	Devices      []Device `json:"devices"`
+}
+
+// Device is the state of one device.
+type Device struct {
+	ID         uint16  `json:"id"`
+	Path       string  `json:"path"`
+	Zone       string  `json:"zone,omitempty"`
+	Weight     float64 `json:"weight"`
+	State      string  `json:"state"`  // active, draining, failed
+	Health     string  `json:"health"` // healthy, full, suspect, broken, missing
+	Partitions int     `json:"partitions"`
+	Off        float64 `json:"off"` // deviation from its share, in percent
+	Blobs      int64   `json:"blobs"`
+	Bytes      int64   `json:"bytes"` // size of the live blobs
+	DiskBytes  int64   `json:"diskBytes"`
+	FreeBytes  int64   `json:"freeBytes"`
+	Removable  bool    `json:"removable"`         // it is draining and empty, or failed
+	Warning    string  `json:"warning,omitempty"` // about a device that was just added
+}
+
+// NewDevice describes a device to add, in the data folder Path.
+type NewDevice struct {
+	Path   string  `json:"path"`
+	Zone   string  `json:"zone,omitempty"`
+	Weight float64 `json:"weight,omitempty"` // 0 means the size of the file system
+}
+
+// Change is a change of the ring.
+type Change struct {
+	Verb   string     `json:"verb"` // add, drain, fail, activate, weight or remove; "" only plans the pending steps
+	ID     uint16     `json:"id,omitempty"`
+	Weight float64    `json:"weight,omitempty"` // for the verb weight
+	Device *NewDevice `json:"device,omitempty"`
+}
+
+// Plan is the effect that a change would have.
+type Plan struct {
+	Moves      int     `json:"moves"`   // replicas that the first step moves
+	Pending    int     `json:"pending"` // replicas that later steps move
+	Flows      []Flow  `json:"flows"`
+	Balance    float64 `json:"balance"` // after the first step
+	Dispersion float64 `json:"dispersion"`
+}
+
+// Flow is the number of replicas that move from one device to another. Device 0 means none.
+type Flow struct {
+	From     uint16 `json:"from"`
+	To       uint16 `json:"to"`
+	Replicas int    `json:"replicas"`
+}
+
+func (h *handler) ring(r *http.Request) (any, error) { return h.describeRing(r.Context()), nil }
+
+func (h *handler) describeRing(ctx context.Context) Ring {
+	rg := h.Devices.Manager.Ring()
+	rep := rg.Report()
+	r := Ring{
+		Version: rg.Version(), Partitions: rg.Partitions(), Replicas: rg.Replicas(), Width: rg.Width(), Quorum: rg.Quorum(),
+		Balance: rep.Balance, Dispersion: rep.Dispersion, Overload: rg.Overload(), PendingMoves: rep.Misplaced,
+		PendingCopy: h.Cluster.PendingReplicas(ctx, rg.Version()),
+	}
+	reports := make(map[blobref.DeviceID]ring.DeviceReport, len(rep.Devices))
+	for _, d := range rep.Devices {
+		reports[d.Device.ID] = d
+	}
+	for _, u := range h.Devices.Manager.Pool().Usage() {
+		if _, inRing := rg.Device(u.Device.ID); inRing {
+			r.Devices = append(r.Devices, device(u, reports[u.Device.ID]))
+		}
+	}
+	return r
+}
+
+// device combines the data of the ring and of the pool about a device.
+func device(u blobpool.DeviceUsage, rep ring.DeviceReport) Device {
+	d := Device{
+		ID: uint16(u.Device.ID), Path: u.Device.Hint, Zone: u.Device.Zone, Weight: u.Device.Weight,
+		State: u.Device.State.String(), Health: u.Health.String(), Partitions: rep.Replicas, Off: rep.Off,
+		Blobs: u.Blob.Blobs, Bytes: u.Blob.Live, DiskBytes: u.Blob.Disk, FreeBytes: u.Blob.Free,
+	}
+	if !u.Attached {
+		d.Health = missing
+	}
+	empty := u.Attached && rep.Replicas == 0 && u.Blob.Blobs == 0 && u.Writing == 0
+	d.Removable = u.Device.State == ring.Failed || empty && (u.Device.State == ring.Draining || u.Device.Weight == 0)
+	return d
+}
+
+// missing is the health of a device that could not be opened.
+const missing = "missing"
+
+// deviceByID returns one of the devices of the ring.
+func (h *handler) deviceByID(ctx context.Context, id blobref.DeviceID) (Device, error) {
+	for _, d := range h.describeRing(ctx).Devices {
+		if d.ID == uint16(id) {
+			return d, nil
+		}
+	}
+	return Device{}, errs.New(errs.NotFound, "", "there is no device %d", id)
+}
+
+func (h *handler) addDevice(r *http.Request) (any, error) {
+	var n NewDevice
+	if err := readJSON(r, &n); err != nil {
+		return nil, err
+	}
+	if err := h.Node.RequireStore("have a device"); err != nil {
+		return nil, err
+	}
+	id, err := h.Devices.Add(r.Context(), n.Path, n.Zone, n.Weight)
+	if err != nil {
+		return nil, cluster.RingError(err)
+	}
+	d, err := h.deviceByID(r.Context(), id)
+	d.Warning = h.Devices.SharedDisk(n.Path)
+	return d, err
+}
+
+func (h *handler) changeDevice(r *http.Request) (any, error) {
+	id, err := strconv.ParseUint(r.PathValue("id"), 10, 16)
+	if err != nil || id == 0 {
+		return nil, errs.New(errs.Invalid, "", "%q is not the number of a device", r.PathValue("id"))
+	}
+	c := Change{Verb: r.PathValue("verb"), ID: uint16(id)}
+	if r.Method == http.MethodDelete {
+		c.Verb = "remove"
+	}
+	switch c.Verb {
+	case "weight":
+		var body Change
+		if err := readJSON(r, &body); err != nil {
+			return nil, err
+		}
+		c.Weight = body.Weight
+	case "drain", "fail", "activate", "remove":
+	default:
+		return nil, errs.New(errs.NotFound, "", "devices know drain, fail, activate, weight and remove, not %q", c.Verb)
+	}
+	return h.applyChange(r.Context(), c)
+}
+
+// applyChange performs any change of a device except add.
+func (h *handler) applyChange(ctx context.Context, c Change) (Device, error) {
+	id := blobref.DeviceID(c.ID)
+	was, err := h.deviceByID(ctx, id)
+	if err != nil {
+		return was, err
+	}
+	if c.Verb == "remove" {
+		_, err := h.Devices.Manager.RemoveDevice(ctx, id, false)
+		return was, cluster.RingError(err)
+	}
+	if c.Verb == "activate" && (was.Health == missing || was.Health == blobpool.Broken.String()) {
+		// The disk was repaired or mounted again.
+		if err := h.Devices.Manager.Reopen(ctx, id); err != nil {
+			return was, cluster.RingError(err)
+		}
+	}
+	if _, err := h.Devices.Manager.Change(ctx, change(c, ring.Device{})); err != nil {
+		return was, cluster.RingError(err)
+	}
+	return h.deviceByID(ctx, id)
+}
+
+func (h *handler) plan(r *http.Request) (any, error) {
+	ctx := r.Context()
+	var c Change
+	if err := readJSON(r, &c); err != nil {
+		return nil, err
+	}
+	var d ring.Device
+	if c.Verb == "add" {
+		if c.Device == nil {
+			return nil, errs.New(errs.Invalid, "", "a device to add is missing")
+		}
+		var err error
+		if d, err = h.Devices.Candidate(c.Device.Path, c.Device.Zone, c.Device.Weight); err != nil {
+			return nil, cluster.RingError(err)
+		}
+	}
+	next, plan, err := h.Devices.Manager.Plan(ctx, change(c, d))
+	if err != nil {
+		return nil, cluster.RingError(err)
+	}
+	rep := next.Report()
+	p := Plan{Moves: len(plan.Moves), Pending: plan.Pending, Balance: rep.Balance, Dispersion: rep.Dispersion}
+	for _, f := range plan.Flows() {
+		p.Flows = append(p.Flows, Flow{From: uint16(f.From), To: uint16(f.To), Replicas: f.Replicas})
+	}
+	return p, nil
+}
+
+// change returns the function that makes a change of the ring. d is the new device for the verb add.
+func change(c Change, d ring.Device) func(*ring.Builder) error {
+	return func(b *ring.Builder) error {
+		id := blobref.DeviceID(c.ID)
+		switch c.Verb {
+		case "":
+			return nil
+		case "add":
+			_, err := b.Add(d)
+			return err
+		case "drain":
+			return b.Drain(id)
+		case "fail":
+			return b.Fail(id)
+		case "activate":
+			return b.Activate(id)
+		case "weight":
+			return b.SetWeight(id, c.Weight)
+		case "remove":
+			return b.Remove(id)
+		}
+		return errs.New(errs.Invalid, "", "%q is no change of the ring", c.Verb)
+	}
+}

@@ -1,0 +1,74 @@
+package adminapi
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/errs"
+)
+
+// TaskResult is the result of a task, or says that it was started.
+type TaskResult struct {
+	Task    string           `json:"task"`
+	Seconds float64          `json:"seconds"`
+	Counts  map[string]int64 `json:"counts,omitempty"`
+}
+
+func (h *handler) runTask(r *http.Request) (any, error) {
+	ctx := r.Context()
+	name := r.PathValue("name")
+	start := time.Now()
+	counts, err := h.countTask(ctx, name)
+	if err != nil {
+		var known *errs.E
+		if errors.As(err, &known) {
+			return nil, err
+		}
+		return nil, &errs.E{Op: "admin." + name, Kind: errs.Internal, Msg: name + " failed", Err: err}
+	}
+	return TaskResult{Task: name, Seconds: time.Since(start).Seconds(), Counts: counts}, nil
+}
+
+// countTask runs a task and returns the counts of what it did.
+func (h *handler) countTask(ctx context.Context, name string) (map[string]int64, error) {
+	switch name {
+	case "scrub":
+		tables, damaged, err := h.Store.Verify(ctx)
+		if err != nil {
+			return nil, err
+		}
+		r, err := h.Repairer.AuditOnce(ctx)
+		counts := map[string]int64{
+			"storeTables": int64(tables), "storeDamaged": int64(damaged),
+			"copies": r.Blobs, "bytes": r.Bytes, "corrupt": r.Corrupt, "repaired": r.Repaired,
+			"unrepairable": r.Unrepairable, "unreadable": r.Unreadable,
+		}
+		if err == nil && h.Store.Engine() != nil {
+			counts["shardsDiffering"], err = h.Cluster.CompareReplicas(ctx)
+		}
+		return counts, err
+	case "compact":
+		before := h.Repairer.Counters().CompactReclaimed.Load()
+		err := h.Repairer.CompactOnce(ctx)
+		return map[string]int64{"reclaimedBytes": h.Repairer.Counters().CompactReclaimed.Load() - before}, err
+	case "gc":
+		c, err := h.Repairer.CollectOnce(ctx, time.Now())
+		if err != nil {
+			return nil, err
+		}
+		o, err := h.Repairer.CollectOrphansOnce(ctx, time.Now())
+		return map[string]int64{
+			"entries": int64(c.Entries), "blobs": int64(c.Blobs), "postponed": int64(c.Postponed),
+			"orphansChecked": o.Checked, "orphansRemoved": o.Removed, "orphansUnknown": o.Unknown,
+		}, err
+	case "lifecycle":
+		r, err := h.Objects.Lifecycle.RunOnce(ctx)
+		return map[string]int64{
+			"buckets": r.Buckets, "versions": r.Versions, "expired": r.Expired, "noncurrent": r.Noncurrent,
+			"transitioned": r.Transitioned, "aborted": r.Aborted, "kept": r.Kept,
+		}, err
+	}
+	return nil, errs.New(errs.NotFound, "", "there is no task %q: scrub, compact, gc and lifecycle are", name)
+}

@@ -1,0 +1,206 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// ChangeNode drains, removes, promotes or cordons a node, or only plans that.
+// The commit of the roster decides; the coordinator and the leaders do the rest.
+func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) {
+	if c.HostOnly() {
+		return s.changeHostOnly(ctx, c)
+	}
+	if s.node.ComputeOnly() {
+		r, err := s.forward(ctx, command{Change: &c})
+		return r.Plan, err
+	}
+	if c.Verb == "join" && c.Plan {
+		return s.planJoin(ctx, c)
+	}
+	to, ok := map[string]membership.State{"drain": membership.Draining, "remove": membership.Removed, "promote": membership.Active}[c.Verb]
+	if !ok {
+		return p, errs.New(errs.Invalid, "", "%q is no change of a member: drain, remove and promote are", c.Verb)
+	}
+	if s.store.Alone() {
+		return p, errs.New(errs.Conflict, "", "this server is no member of a cluster")
+	}
+	var id string
+	err = membership.ChangeRoster(ctx, s.store, func(r *membership.Roster) error {
+		m, before := r.Find(c.Node), membership.Roster{Members: slices.Clone(r.Members)}
+		if m == nil {
+			return errs.New(errs.NotFound, "", "there is no member %q; see aureole cluster status", c.Node)
+		}
+		if err := s.checkChange(ctx, *m, to, c); err != nil {
+			return err
+		}
+		id, m.State = m.ID, to
+		p, err = s.planChange(ctx, &before, r, s.ringChange(id, to))
+		if c.Plan {
+			r.Members = before.Members
+		}
+		return err
+	})
+	if err == nil && to != membership.Active {
+		p.Instances, p.Volumes, err = s.hostLoad(ctx, id)
+	}
+	if err == nil && !c.Plan {
+		err = s.changeHost(ctx, id, c.Verb)
+	}
+	if err != nil || c.Plan {
+		return p, controlstore.Failed("admin.cluster", err)
+	}
+	s.node.Peer().Refresh()
+	if change := s.ringChange(id, to); change != nil {
+		if _, err := s.ring.Change(ctx, change); !errors.Is(err, ring.ErrNoDevice) { // the coordinator may be faster
+			return p, RingError(err)
+		}
+	}
+	return p, nil
+}
+
+// checkChange refuses a change that could lose data or the majority.
+func (s *Service) checkChange(ctx context.Context, m membership.Member, to membership.State, c Change) error {
+	refuse := func(why string) error { return errs.New(errs.Conflict, "", "member %s %s", m.Name, why) }
+	up := s.node.Peer().Up(m.ID)
+	switch {
+	case to == membership.Active && (!up || m.State == membership.Joining):
+		return refuse("does not answer or is still starting")
+	case to != membership.Removed || c.Plan:
+		return nil
+	case m.ID == s.node.ID():
+		return refuse("is this one; run the command on another member")
+	case c.Force && up:
+		return refuse("answers; drain it, or stop it before you use --force")
+	case c.Force: // a removed member is refused, so a shard that needs its vote would never have a leader again
+		if err := s.node.Peer().Check(ctx); err != nil {
+			return refuse(fmt.Sprintf("may be needed for a majority; start the other members that are away first: %v", err))
+		}
+		return nil
+	case !up:
+		return refuse("does not answer; if it is lost for good, use --force")
+	case m.State != membership.Draining:
+		return refuse("is in use; drain it first")
+	}
+	if err := s.node.Peer().Check(ctx); err != nil {
+		return err
+	}
+	if instances, volumes, err := s.hostLoad(ctx, m.ID); err != nil || instances+volumes > 0 {
+		return cmp.Or(err, refuse(fmt.Sprintf("still has %d instances and %d volumes; see aureole cluster status", instances, volumes)))
+	}
+	for _, shard := range s.store.Engine().Status() {
+		if slices.Contains(shard.Voters, m.ID) {
+			return refuse("still has votes; wait until aureole cluster status shows none")
+		}
+	}
+	for _, d := range s.ring.Ring().All() {
+		if d.Node == m.ID && d.State != ring.Failed {
+			if err := s.ring.Removable(ctx, d); err != nil {
+				return refuse(fmt.Sprintf("is not drained yet: %v", err))
+			}
+		}
+	}
+	return nil
+}
+
+// planJoin returns what a further machine with one disk would get.
+func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
+	before, err := membership.ReadRoster(ctx, s.store)
+	if err != nil {
+		return p, controlstore.Failed("admin.cluster", err)
+	}
+	if s.store.Alone() {
+		before.Members = []membership.Member{{ID: s.node.ID(), Zone: s.node.cfg.Zone, State: membership.Active}}
+	}
+	if len(before.Storing()) >= membership.MaxMembers {
+		return p, errs.New(errs.Conflict, "", "a cluster has at most %d members that store data", membership.MaxMembers)
+	}
+	const id = "new"
+	after := membership.Roster{Members: append(slices.Clone(before.Members), membership.Member{ID: id, Zone: cmp.Or(c.Zone, id), State: membership.Active})}
+	largest := slices.MaxFunc(s.ring.Ring().All(), func(a, b ring.Device) int { return cmp.Compare(a.Weight, b.Weight) })
+	p, err = s.planChange(ctx, before, &after, func(b *ring.Builder) error {
+		_, err := b.Add(ring.Device{Node: id, Zone: c.Zone, Name: id, Hint: id, Weight: cmp.Or(c.Weight, largest.Weight)})
+		return errors.Join(err, b.SetOverload(datadir.ClusterOverload))
+	})
+	p.Bytes += int64(s.store.Store.Usage().DiskBytes)
+	return p, err
+}
+
+func (s *Service) planChange(ctx context.Context, before, after *membership.Roster, change func(*ring.Builder) error) (p Plan, err error) {
+	if p.Voters = len(after.Voters(kv.Control)); p.Voters == 0 {
+		return p, errs.New(errs.Conflict, "", "no active member would be left")
+	}
+	for shard := range kv.Shard(s.store.Shards()) {
+		p.Shards += min(1, differences(before.Voters(shard), after.Voters(shard)))
+	}
+	now := s.ring.Ring()
+	if p.Replicas = now.Width(); change == nil {
+		return p, nil
+	}
+	next, plan, err := s.ring.Plan(ctx, change)
+	if err != nil {
+		return p, RingError(err)
+	}
+	if p.Replicas, p.Moves = next.Width(), len(plan.Moves)+plan.Pending; next.Width() < next.Quorum() {
+		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would take data; add a member or a device first", next.Quorum(), next.Width())
+	}
+	for _, u := range s.ring.Pool().Usage() {
+		p.Bytes += int64(float64(u.Blob.Live) * float64(p.Moves) / float64(now.Partitions()*now.Width()))
+	}
+	return p, nil
+}
+
+// ringChange returns what the ring needs for a member to be in a state; nil if that is nothing.
+func (s *Service) ringChange(member string, to membership.State) func(*ring.Builder) error {
+	devices := slices.DeleteFunc(slices.Clone(s.ring.Ring().All()), func(d ring.Device) bool {
+		return d.Node != member || to != membership.Removed && (d.State == ring.Active) != (to == membership.Draining)
+	})
+	if len(devices) == 0 {
+		return nil
+	}
+	return func(b *ring.Builder) (err error) {
+		for _, d := range devices {
+			switch to {
+			case membership.Removed:
+				err = errors.Join(err, b.Remove(d.ID))
+			case membership.Draining:
+				err = errors.Join(err, b.Drain(d.ID))
+			default:
+				err = errors.Join(err, b.Activate(d.ID))
+			}
+		}
+		return err
+	}
+}
+
+// RingError adds a kind to errors of the storage, which determines the HTTP status.
+func RingError(err error) error {
+	kind := errs.Internal
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, ring.ErrNoDevice):
+		kind = errs.NotFound
+	case errors.Is(err, ring.ErrInvalid), errors.Is(err, datadir.ErrForeign), errors.Is(err, datadir.ErrUnusable):
+		kind = errs.Invalid
+	case errors.Is(err, ring.ErrNoPlace), errors.Is(err, repair.ErrNotEmpty), errors.Is(err, blob.ErrLocked),
+		errors.Is(err, datadir.ErrDeviceMissing), errors.Is(err, datadir.ErrDeviceExists):
+		kind = errs.Conflict
+	case errors.Is(err, repair.ErrClosed), errors.Is(err, blobpool.ErrUnavailable):
+		kind = errs.Unavailable
+	}
+	return errs.Wrap("admin.ring", kind, err)
+}

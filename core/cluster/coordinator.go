@@ -1,0 +1,115 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/controller"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+const (
+	// pollInterval is how often the coordinator looks at the roster and asks the nodes for their reports.
+	pollInterval = time.Second
+	// computeOnlyRounds is the number of polls after which the coordinator asks the compute-only nodes too.
+	computeOnlyRounds = 5
+	// repairPause is the least time between two passes of the replicator that only errors of repairs have caused.
+	repairPause = 5 * time.Second
+
+	// The replicas of the store are compared an hour after a node has become the coordinator, and then once a day.
+	firstComparison, comparisonInterval = time.Hour, 24 * time.Hour
+)
+
+// coordinate runs the coordinator's jobs until ctx is done. Each term of office begins without any state.
+func (s *Service) coordinate(ctx context.Context) {
+	defer s.countsCurrent.Store(false)
+	var jobs sync.WaitGroup
+	defer jobs.Wait()
+	run := func(name string, period time.Duration, job func(context.Context) error) {
+		controller.New(controller.Config[controller.Singleton]{
+			Name: name, Reconcile: controller.Job(job), MinBackoff: period, MaxBackoff: 5 * period,
+			Sources: []controller.Source[controller.Singleton]{controller.Every(period)},
+			Logger:  s.cfg.Logger, Metrics: s.cfg.Controllers,
+		}).Run(ctx)
+	}
+	var applied *membership.Roster
+	jobs.Go(func() {
+		run("cluster-roster", pollInterval, func(ctx context.Context) (err error) {
+			if roster := s.node.Peer().Roster(); roster != applied {
+				if err = s.applyRoster(ctx); err == nil {
+					applied = roster
+				}
+			}
+			return err
+		})
+	})
+	monitor := replicaMonitor{self: s.node.ID(), reports: s.reports, wake: s.repairer.Wake, woken: time.Now()}
+	jobs.Go(func() {
+		run("cluster-reports", pollInterval, func(ctx context.Context) error {
+			s.countsCurrent.Store(monitor.poll(ctx, s.node.Peer().Roster()))
+			return nil
+		})
+	})
+	if peer.Sleep(ctx, firstComparison) {
+		run("cluster-compare", comparisonInterval, func(ctx context.Context) error {
+			_, err := s.CompareReplicas(ctx)
+			return err
+		})
+	}
+}
+
+// applyRoster drains the devices of draining members, and forgets the devices and leases of removed ones.
+func (s *Service) applyRoster(ctx context.Context) error {
+	r, err := membership.ReadRoster(ctx, s.store)
+	if err != nil {
+		return err
+	}
+	for _, m := range r.Members {
+		if change := s.ringChange(m.ID, m.State); change != nil && (m.State == membership.Draining || m.State == membership.Removed) {
+			_, cerr := s.ring.Change(ctx, change)
+			err = errors.Join(err, cerr)
+		}
+		if m.State == membership.Removed {
+			err = errors.Join(err, s.cfg.RevokeBlobLeases(ctx, m.ID), s.hosts.RemoveHost(ctx, m.ID))
+		} else if m.State == membership.Draining {
+			err = errors.Join(err, s.hosts.DrainHost(ctx, m.ID, false))
+		}
+	}
+	return err
+}
+
+// replicaMonitor starts a pass of the replicator when replicas of blobs may be missing: after a node has restarted, appeared
+// or become unreachable, and after a node has failed to repair a replica.
+type replicaMonitor struct {
+	self    string
+	reports func(context.Context, []membership.Member) map[string]report
+	wake    func()
+
+	round       int
+	computeOnly map[string]report // the last reports of the compute-only nodes, which write blobs too
+	observed    map[string]report // the reports at the start of the last pass
+	woken       time.Time         // when that pass was started
+}
+
+// poll asks the nodes for their reports once. It reports whether the counts of the replicator's last pass are still valid.
+func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (current bool) {
+	now := m.reports(ctx, roster.Storing())
+	allReported := len(now) == len(roster.Storing())
+	if m.round%computeOnlyRounds == 0 {
+		m.computeOnly = m.reports(ctx, roster.ComputeOnly())
+		delete(m.computeOnly, m.self)
+	}
+	m.round++
+	maps.Copy(now, m.computeOnly)
+	sameNodes := maps.EqualFunc(m.observed, now, func(a, b report) bool { return a.Started == b.Started })
+	noErrors := maps.EqualFunc(m.observed, now, func(a, b report) bool { return a.RepairErrors == b.RepairErrors })
+	if !sameNodes || !noErrors && allReported && time.Since(m.woken) > repairPause {
+		m.observed, m.woken, noErrors = now, time.Now(), true
+		m.wake()
+	}
+	return sameNodes && noErrors && allReported
+}

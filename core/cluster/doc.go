@@ -1,0 +1,33 @@
+// Package cluster operates a cluster: it lets a server join one, plans and performs changes of its nodes, reports their
+// state, and carries calls to the host of an instance. Package storage/cluster below it keeps the roster and the store.
+//
+//	Node         this server's membership: its role, its listener for other nodes, and its connection to them
+//	Service      the operator's commands (status, drain, remove, promote, cordon) and the reports of the nodes
+//	coordinator  background work on the leader of the control shard, which finishes what those commands began
+//	HostCalls    consoles, screenshots, volume mirrors and migrations between hosts
+//
+// # Guarantees
+//
+//   - A single server runs no goroutine and has no listener here until the operator asks for a token.
+//   - A change of a node is decided by one commit of the roster. If the server that took the command dies after it, the
+//     coordinator drains or removes the node's devices and its host.
+//   - Without force, a node is removed only when it has no votes, blobs, instances or volumes left.
+//   - The status needs no majority. A compute-only node forwards commands to a node that has the store.
+//
+// The JSON names and method numbers in this package are on the wire between nodes of different versions.
+//
+// # Dependencies
+//
+// The package needs the data directory, the store, the ring, and the records of hosts. It knows no protocol of AWS and no
+// hypervisor.
+package cluster
+
+import "github.com/aureole-cloud/aureole/storage/peer"
+
+// The calls between nodes that this package serves. The numbers are part of the protocol.
+const (
+	methodReport     peer.Method = 6
+	methodConsole    peer.Method = 7
+	methodScreenshot peer.Method = 8
+	methodCommand    peer.Method = 13
+)

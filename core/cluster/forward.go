@@ -1,0 +1,79 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// commandTimeout bounds a command that another node has forwarded.
+const commandTimeout = time.Minute
+
+// command is a command for the cluster, which a compute-only member passes to one that has the store.
+type command struct {
+	Change *Change `json:"change,omitempty"` // nil asks for the status
+}
+
+type commandResult struct {
+	Status Status    `json:"cluster"`
+	Plan   Plan      `json:"plan"`
+	Kind   errs.Kind `json:"kind,omitempty"`
+	Error  string    `json:"error,omitempty"`
+}
+
+func (s *Service) serveCommand(ctx context.Context, _ *peer.Conn, request []byte) ([]byte, error) {
+	var c command
+	if err := json.Unmarshal(request, &c); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	defer cancel()
+	var r commandResult
+	var err error
+	if c.Change == nil {
+		r.Status, err = s.Status(ctx)
+	} else if err = s.store.CatchUp(ctx); err == nil {
+		r.Plan, err = s.ChangeNode(ctx, *c.Change)
+	}
+	if e, ok := errors.AsType[*errs.E](err); ok && e.Msg != "" {
+		r.Kind, r.Error = e.Kind, e.Msg
+	} else if err != nil {
+		r.Kind, r.Error = errs.Unavailable, err.Error()
+	}
+	return json.Marshal(r)
+}
+
+// forward passes a command to the first member that takes it. For the status that is the first one with a majority, if any has.
+func (s *Service) forward(ctx context.Context, c command) (r commandResult, err error) {
+	request, err := json.Marshal(c)
+	if err != nil {
+		return r, err
+	}
+	n := s.node.Peer()
+	for _, m := range n.Roster().Storing() {
+		if c.Change != nil && c.Change.Verb == "remove" && n.Roster().Find(c.Change.Node) == n.Roster().Find(m.ID) {
+			continue // a member does not remove itself
+		}
+		text, err := n.Call(ctx, m.ID, methodCommand, request)
+		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && (refused || c.Change == nil || errors.Is(err, peer.ErrUnreachable)) {
+			continue
+		}
+		if r = (commandResult{}); err != nil || json.Unmarshal(text, &r) != nil {
+			return r, errs.New(errs.Unavailable, "", "member %s has not answered; see aureole cluster status for whether the change was made", m.Name)
+		}
+		if r.Error != "" {
+			return r, errs.New(r.Kind, "", "%s", r.Error)
+		}
+		if r.Status.Problem == "" {
+			return r, nil
+		}
+	}
+	if r.Status.Problem != "" {
+		return r, nil
+	}
+	return r, errs.New(errs.Unavailable, "", "this member is compute-only, and no member that can carry out the command answers it")
+}

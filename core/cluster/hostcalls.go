@@ -1,0 +1,133 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/core/agent"
+	"github.com/aureole-cloud/aureole/core/compute"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/host"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// HostCalls carries a call to the agent of a host, whether that host is this node or another.
+type HostCalls struct {
+	Node  *Node
+	Local *host.Supervisor
+}
+
+// Serve passes the calls of other nodes to this host's agent, as soon as the node is connected.
+func (h HostCalls) Serve() {
+	h.Node.OnConnect(func(p *membership.Node) {
+		p.Handle(methodConsole, h.serveConsole)
+		p.Handle(methodScreenshot, h.serveScreenshot)
+		p.Handle(agent.MethodMirror, h.toAgent(host.Agent.ServeMirror))
+		p.Handle(agent.MethodMigrate, h.toAgent(host.Agent.ServeMigration))
+		p.Handle(agent.MethodDirectory, h.toAgent(host.Agent.ServeDirectory))
+	})
+}
+
+// toAgent returns a handler that passes calls to the agent, and refuses them until the agent is open.
+func (h HostCalls) toAgent(serve func(host.Agent, context.Context, *peer.Conn, []byte) ([]byte, error)) peer.Handler {
+	return func(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
+		a, err := h.Local.Agent()
+		if err != nil {
+			return nil, err
+		}
+		return serve(a, ctx, c, request)
+	}
+}
+
+func (h HostCalls) alone() bool            { return h.Node.store.KV.Alone() }
+func (h HostCalls) isLocal(id string) bool { return h.alone() || id == h.Node.ID() }
+
+// Open begins a call of this host's agent to the agent of another host.
+func (h HostCalls) Open(ctx context.Context, hostID string, m peer.Method, request []byte) (*peer.Conn, error) {
+	p := h.Node.Peer()
+	if p == nil {
+		return nil, peer.ErrUnreachable
+	}
+	return p.Node.Open(ctx, hostID, m, request)
+}
+
+// Address returns the IP address by which other hosts reach this host, or "" on a single server.
+func (h HostCalls) Address() string {
+	if h.alone() {
+		return ""
+	}
+	return h.Node.listener.Addr().(*net.TCPAddr).IP.String()
+}
+
+// Unreachable reports whether a host is another node that does not respond.
+func (h HostCalls) Unreachable(hostID string) bool {
+	return !h.isLocal(hostID) && !h.Node.Peer().Up(hostID)
+}
+
+// WhyNoHost returns why no instances can be launched through this node, or "" if this node or another runs instances.
+func (h HostCalls) WhyNoHost() string {
+	other := func(m membership.Member) bool { return m.Host && m.ID != h.Node.ID() }
+	if p := h.Node.Peer(); p != nil && slices.ContainsFunc(p.Roster().Current(), other) {
+		return ""
+	}
+	return h.Local.Problem()
+}
+
+// Console returns up to limit bytes from the end of an instance's console.
+func (h HostCalls) Console(ctx context.Context, hostID, instance string, limit int) (c compute.Console, err error) {
+	if h.isLocal(hostID) {
+		if !h.Node.cfg.Host {
+			return c, nil
+		}
+		return h.Local.Console(ctx, instance, limit)
+	}
+	text, err := h.Node.Peer().Call(ctx, hostID, methodConsole, peer.Message{}.Bytes([]byte(instance)).Uint(uint64(limit)))
+	if err != nil {
+		const message = "The console cannot be read from the host of the instance."
+		return c, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: message, Err: err}
+	}
+	err = json.Unmarshal(text, &c)
+	return c, err
+}
+
+func (h HostCalls) serveConsole(ctx context.Context, _ *peer.Conn, request []byte) ([]byte, error) {
+	d := peer.Decoder{Rest: request}
+	c, err := h.Local.Console(ctx, string(d.Bytes()), int(d.Uint()))
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(c)
+}
+
+type screenshotRequest struct {
+	Instance string
+	Wake     bool
+}
+
+// Screenshot returns a picture of an instance's display.
+func (h HostCalls) Screenshot(ctx context.Context, hostID, instance string, wake bool) ([]byte, error) {
+	request, err := json.Marshal(screenshotRequest{instance, wake})
+	if err != nil {
+		return nil, err
+	}
+	if h.isLocal(hostID) {
+		return h.serveScreenshot(ctx, nil, request)
+	}
+	return h.Node.Peer().Call(ctx, hostID, methodScreenshot, request)
+}
+
+func (h HostCalls) serveScreenshot(ctx context.Context, _ *peer.Conn, request []byte) ([]byte, error) {
+	var r screenshotRequest
+	if err := json.Unmarshal(request, &r); err != nil {
+		return nil, err
+	}
+	a, err := h.Local.Agent()
+	if err != nil {
+		return nil, err
+	}
+	return a.Screenshot(ctx, r.Instance, r.Wake)
+}

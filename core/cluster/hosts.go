@@ -1,0 +1,98 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+)
+
+// RemoveFormerHosts gives up the other hosts of the cluster from which a single server was restored or recovered.
+func (s *Service) RemoveFormerHosts(ctx context.Context) error {
+	if !s.store.Alone() {
+		return nil
+	}
+	hosts, err := s.hosts.Hosts(ctx)
+	for _, h := range hosts {
+		if h.ID != s.node.ID() && h.Lease > 0 {
+			err = errors.Join(err, s.hosts.RemoveHost(ctx, h.ID))
+		}
+	}
+	return err
+}
+
+// hostStatuses returns the hosts among the members.
+func (s *Service) hostStatuses(ctx context.Context, roster *membership.Roster) (all []HostStatus, err error) {
+	hosts, err := s.hosts.Hosts(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range roster.Current() {
+		for _, h := range hosts {
+			if h.ID != m.ID {
+				continue
+			}
+			shown, err := s.describeHost(ctx, m.Name, &h)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, shown)
+		}
+	}
+	return all, nil
+}
+
+func (s *Service) describeHost(ctx context.Context, name string, h *records.HostUsage) (HostStatus, error) {
+	instances, err := s.hosts.InstancesOn(ctx, h.ID)
+	volumes, verr := s.hosts.VolumesOn(ctx, h.ID)
+	shown := HostStatus{
+		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture, Hypervisor: h.Hypervisor,
+		State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining, VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB,
+		UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes), Instances: []HostInstance{},
+	}
+	if h.State == records.HostUp { // it is not empty before it has removed the files of those that have left
+		left, lerr := s.hosts.ObsoleteVolumes(ctx, h.ID)
+		shown.Volumes, verr = shown.Volumes+len(left), errors.Join(verr, lerr)
+	}
+	recovery, rerr := s.hosts.RecoveryHosts(ctx, instances)
+	for _, i := range instances {
+		shown.Instances = append(shown.Instances, HostInstance{
+			ID: i.ID, State: i.State.String(), RecoversOn: recovery[i.ID], MovesTo: i.MoveTo, MoveError: i.MoveError,
+		})
+	}
+	return shown, errors.Join(err, verr, rerr)
+}
+
+// hostLoad returns how many instances and volumes a member has.
+func (s *Service) hostLoad(ctx context.Context, member string) (instances, volumes int, err error) {
+	h, err := s.describeHost(ctx, "", &records.HostUsage{Host: records.Host{ID: member}})
+	return len(h.Instances), h.Volumes, err
+}
+
+// changeHostOnly changes what a member does as a host, and leaves its votes and blobs.
+func (s *Service) changeHostOnly(ctx context.Context, c Change) (p Plan, err error) {
+	roster, err := membership.ReadRoster(ctx, s.store)
+	if err != nil {
+		return p, err
+	}
+	m := roster.Find(c.Node)
+	if m == nil || !m.Host {
+		return p, errs.New(errs.NotFound, "", "there is no host %q; see aureole cluster status", c.Node)
+	}
+	if p.Instances, p.Volumes, err = s.hostLoad(ctx, m.ID); err != nil || c.Plan {
+		return p, err
+	}
+	return p, s.changeHost(ctx, m.ID, c.Verb)
+}
+
+func (s *Service) changeHost(ctx context.Context, id, verb string) error {
+	switch verb {
+	case "drain":
+		return s.hosts.DrainHost(ctx, id, true)
+	case "remove":
+		return s.hosts.RemoveHost(ctx, id)
+	}
+	return s.hosts.CordonHost(ctx, id, verb == "cordon")
+}

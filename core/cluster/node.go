@@ -1,0 +1,334 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"net"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobpool/remote"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// defaultPort is the port for other nodes, unless the configuration has an address.
+const defaultPort = "9002"
+
+// maxTokenLife is how long a token may be valid.
+const maxTokenLife = 7 * 24 * time.Hour
+
+// NodeConfig describes this server as a node.
+type NodeConfig struct {
+	Dir      *datadir.Dir
+	DataDirs []string // all data directories, which must be empty to join
+
+	Token       string // of the cluster to join; not needed after the first start
+	ComputeOnly bool   // join without a replica of the store and without devices
+	Address     string // host:port for other nodes; if empty, it is derived from EndpointIP or the route to the cluster
+	EndpointIP  net.IP // where the server listens for clients
+
+	Name, Zone, Region string
+	Host               bool // the node runs instances
+	ElectionTimeout    time.Duration
+	Logger             *slog.Logger
+
+	// CreateSharedFiles is called on the first node before it reads the files that it hands to new nodes.
+	CreateSharedFiles func() error
+}
+
+// Node is this server's membership in a cluster. A single server has a Node too, which stays idle until Invite is called.
+//
+// The methods for the start are called in this order, because each needs a part that is opened after the previous one:
+// Join, Resume, OnConnect, Activate. The others are safe for concurrent use.
+type Node struct {
+	cfg         NodeConfig
+	joined      bool // another server founded the cluster
+	computeOnly bool
+	store       *datadir.Store
+	peer        atomic.Pointer[membership.Node]
+
+	mu        sync.Mutex // serializes connecting
+	listener  net.Listener
+	address   string
+	onConnect []func(*membership.Node)
+}
+
+// Join listens for other nodes if the server is a node already. If the server has a token instead, Join asks the cluster to
+// admit it and writes the cluster's secrets to the data directory. The caller must call CloseListener.
+func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
+	n, m := &Node{cfg: cfg}, cfg.Dir.Membership()
+	if err := n.setRole(m); err != nil {
+		return nil, err
+	}
+	var err error
+	switch {
+	case m != nil:
+		n.joined = len(m.Seeds) > 0
+		if err = n.listen(ctx, cmp.Or(cfg.Address, m.Address), ""); err == nil && n.address != m.Address {
+			err = cfg.Dir.SetMembership(&datadir.Membership{Address: n.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly})
+		}
+	case cfg.Token != "":
+		n.joined, err = true, n.requestAdmission(ctx)
+	}
+	if err != nil {
+		return nil, errors.Join(err, n.CloseListener())
+	}
+	return n, nil
+}
+
+// setRole finds out whether this server is compute-only. That is decided when it joins.
+func (n *Node) setRole(m *datadir.Membership) error {
+	n.computeOnly = m == nil && n.cfg.ComputeOnly || m != nil && m.ComputeOnly
+	switch {
+	case n.cfg.ComputeOnly && !n.computeOnly:
+		return errors.New("compute-only: this member has a replica of the store; drain and remove it, then join with an empty folder")
+	case n.cfg.ComputeOnly && m == nil && n.cfg.Token == "":
+		return errors.New("compute-only: it is for a machine that joins a cluster with an empty folder; give --join too")
+	case n.computeOnly && len(n.cfg.DataDirs) > 1:
+		return errors.New("compute-only: such a member has no devices, so it takes one --data folder")
+	}
+	return nil
+}
+
+// listen listens on address. If that is empty, it takes the address of the endpoint, or else the one by which this
+// machine reaches toward.
+func (n *Node) listen(ctx context.Context, address, toward string) error {
+	if address == "" {
+		ip := n.cfg.EndpointIP
+		if !ip.IsGlobalUnicast() {
+			c, err := new(net.Dialer).DialContext(ctx, "udp", toward) // sends nothing
+			if err != nil {
+				return fmt.Errorf("the address of this machine is not known; name it by --cluster-address: %w", err)
+			}
+			ip = c.LocalAddr().(*net.UDPAddr).IP
+			_ = c.Close()
+		}
+		address = net.JoinHostPort(ip.String(), defaultPort)
+	}
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", address)
+	if err != nil {
+		return fmt.Errorf("cluster-address: %w", err)
+	}
+	host, _, _ := net.SplitHostPort(address) // Listen has accepted it
+	n.listener, n.address = l, net.JoinHostPort(host, fmt.Sprint(l.Addr().(*net.TCPAddr).Port))
+	return nil
+}
+
+func (n *Node) self() membership.Member {
+	host, _ := os.Hostname()
+	return membership.Member{
+		ID: n.ID(), Name: cmp.Or(n.cfg.Name, host, "member"), Address: n.address, Zone: n.cfg.Zone,
+		Host: n.cfg.Host, State: membership.Active, ComputeOnly: n.computeOnly,
+	}
+}
+
+func (n *Node) requestAdmission(ctx context.Context) error {
+	token, err := membership.ParseToken(n.cfg.Token)
+	if err != nil {
+		return fmt.Errorf("join: %w", err)
+	}
+	for _, path := range n.cfg.DataDirs {
+		if _, err := datadir.ReadDevice(path); n.cfg.Dir.Used() || !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("join: %s holds the data of a server, which is left as it is; a machine joins with empty folders", path)
+		}
+	}
+	if err := n.listen(ctx, n.cfg.Address, token.Addresses[0]); err != nil {
+		return err
+	}
+	a, err := membership.Join(ctx, token, n.self(), n.cfg.Region)
+	if err != nil {
+		return fmt.Errorf("join: %w", err)
+	}
+	n.cfg.Logger.Info("admitted to the cluster; waiting for its store", "address", n.address)
+	m := &datadir.Membership{Address: n.address, Seeds: a.Seeds, ComputeOnly: n.computeOnly}
+	return n.cfg.Dir.Join(m, a.Secret, a.Files)
+}
+
+// Resume gives the node its store. On a node of a cluster, it switches the store to the replicated engine and waits for a
+// majority. The caller must call Disconnect before it closes the store, also after an error.
+func (n *Node) Resume(ctx context.Context, store *datadir.Store) error {
+	n.store = store
+	m := n.cfg.Dir.Membership()
+	if m == nil {
+		return nil
+	}
+	p, err := n.connect()
+	if err != nil {
+		return err
+	}
+	if t, err := membership.ParseToken(n.cfg.Token); err == nil && !bytes.Equal(t.Authority, p.Authority()) {
+		return fmt.Errorf("join: %s belongs to another cluster than the token", n.cfg.Dir.Path())
+	}
+	if err := p.Resume(ctx, m.Seeds); err != nil {
+		return err
+	}
+	n.markOriginal()
+	return nil
+}
+
+// OnConnect calls f as soon as the node listens for other nodes: at once on a node of a cluster, and with the first token
+// on a single server. Parts of the server use it to register the calls that they serve.
+func (n *Node) OnConnect(f func(*membership.Node)) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if p := n.Peer(); p != nil {
+		f(p)
+	} else {
+		n.onConnect = append(n.onConnect, f)
+	}
+}
+
+// Activate is the last step of a start. It tells the cluster that the node may vote from now on.
+func (n *Node) Activate(ctx context.Context) error {
+	if p := n.Peer(); p != nil {
+		return p.Activate(ctx)
+	}
+	return nil
+}
+
+// Disconnect ends the node's part in the cluster, until the next start.
+func (n *Node) Disconnect() error {
+	if p := n.Peer(); p != nil {
+		return p.Close()
+	}
+	return nil
+}
+
+// CloseListener stops listening for other nodes.
+func (n *Node) CloseListener() error {
+	if n.listener == nil {
+		return nil
+	}
+	return n.listener.Close()
+}
+
+// ID returns the id of the node, which is also its id as a host.
+func (n *Node) ID() string { return n.cfg.Dir.ID() }
+
+// Joined reports whether the node has joined a cluster that another server founded.
+func (n *Node) Joined() bool { return n.joined }
+
+// ComputeOnly reports whether the node has no replica of the store and no devices.
+func (n *Node) ComputeOnly() bool { return n.computeOnly }
+
+// Peer returns the connection to the other nodes. It is nil on a single server that has not issued a token.
+func (n *Node) Peer() *membership.Node { return n.peer.Load() }
+
+// Check returns an error if the node cannot read all shards of its cluster now.
+func (n *Node) Check(ctx context.Context) error {
+	if n.store.KV.Alone() {
+		return nil
+	}
+	return n.Peer().Check(ctx)
+}
+
+// RequireStore refuses an action on a compute-only node.
+func (n *Node) RequireStore(action string) error {
+	if n.computeOnly {
+		return errs.New(errs.Conflict, "", "a compute-only member cannot %s; run the command on a member that has the store", action)
+	}
+	return nil
+}
+
+// Invite returns a token that admits one new node. A single server begins to listen for other nodes.
+func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err error) {
+	if in.Valid <= 0 || in.Valid > maxTokenLife {
+		return in, errs.New(errs.Invalid, "", "a token is valid for more than 0 and at most 168h")
+	}
+	if err := CheckAddress(in.Address); err != nil {
+		return in, errs.New(errs.Invalid, "", "%v", err)
+	}
+	if n.cfg.Dir.KeepOrphans() {
+		return in, errs.New(errs.Conflict, "", "other members would remove the bodies that are kept since a repair; see aureole repair --forget-lost")
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	p := n.Peer()
+	if p == nil {
+		const anywhere = "192.0.2.1:9" // stands for the default route
+		if err := n.listen(ctx, cmp.Or(in.Address, n.cfg.Address), anywhere); err != nil {
+			return in, errs.New(errs.Conflict, "", "%v", err)
+		}
+		if p, err = n.connect(); err != nil {
+			return in, errors.Join(err, n.listener.Close())
+		}
+		for _, f := range n.onConnect {
+			f(p)
+		}
+	} else if in.Address != "" && in.Address != n.address {
+		return in, errs.New(errs.Conflict, "", "this server listens for members at %s; restart it to change that", n.address)
+	}
+	in.Address = n.address
+	in.Token, err = p.Invite(ctx, in.Valid)
+	return in, controlstore.Failed("admin.cluster", err)
+}
+
+// CheckAddress returns an error if an address is given that other machines cannot call.
+func CheckAddress(address string) error {
+	host, _, err := net.SplitHostPort(address)
+	if address != "" && (err != nil || host == "" || net.ParseIP(host).IsUnspecified()) {
+		return fmt.Errorf("cluster-address: %q is not the host:port by which other members reach this one, such as 192.0.2.1:9002", address)
+	}
+	return nil
+}
+
+// connect begins to accept calls of other nodes on the listener.
+func (n *Node) connect() (*membership.Node, error) {
+	dir := n.cfg.Dir
+	if !n.joined {
+		if err := n.cfg.CreateSharedFiles(); err != nil {
+			return nil, err
+		}
+	}
+	secret, err := dir.NodeKey()
+	files, ferr := dir.SharedFiles()
+	if err = errors.Join(err, ferr); err != nil {
+		return nil, err
+	}
+	p, err := membership.Listen(n.store.KV, membership.Config{
+		Self: n.self(), Region: n.cfg.Region, Secret: secret, Files: files, Listener: n.listener,
+		Election: n.cfg.ElectionTimeout, Logger: n.cfg.Logger.With("part", "cluster"), OpenLog: n.store.OpenLog,
+		Copied: dir.Membership() != nil && dir.Copied(),
+		Founded: func() error {
+			n.markOriginal()
+			defer n.store.WriteSpares() // the other data directories must not start as a single server
+			return dir.SetMembership(&datadir.Membership{Address: n.address})
+		},
+	})
+	n.peer.Store(p)
+	return p, err
+}
+
+// markOriginal only warns about an error, because a node must start on a full disk.
+func (n *Node) markOriginal() {
+	if err := n.cfg.Dir.MarkOriginal(); err != nil {
+		n.cfg.Logger.Warn("a copy of this data directory may be mistaken for the original", "err", err)
+	}
+}
+
+// RemoteDevice returns the device of another node, or nil for a device of this node.
+func (n *Node) RemoteDevice(d ring.Device) blobpool.Remote {
+	p := n.Peer()
+	if p == nil || d.Node == n.ID() {
+		return nil
+	}
+	p.Refresh()
+	return remote.Open(p.Node, d.Node, d.ID)
+}
+
+// ServeDevices lets other nodes use the devices of this node.
+func (n *Node) ServeDevices(pool *blobpool.Pool) {
+	n.OnConnect(func(p *membership.Node) { remote.Serve(p.Node, pool.Acquire) })
+}

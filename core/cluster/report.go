@@ -1,0 +1,103 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// report is what a member says about itself.
+type report struct {
+	Version      string `json:"version"`
+	Started      int64  `json:"started"`           // differs after a restart
+	Failure      string `json:"failure,omitempty"` // of its store
+	RepairErrors int64  `json:"unmended"`          // grows when it cannot make a copy that is missing
+	CutOff       bool   `json:"cutOff,omitempty"`  // it is compute-only, and a member that has the store does not answer it
+
+	// Only the coordinator knows how many copies are missing or misplaced in a version of the ring.
+	Ring    uint64 `json:"ring,omitempty"`
+	Pending int64  `json:"pending,omitempty"`
+}
+
+func (s *Service) report() report {
+	c := s.repairer.Counters()
+	r := report{Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.DamageDropped.Load() + c.Errors.Load()}
+	if err := s.store.Err(); err != nil {
+		r.Failure = err.Error()
+	} else if slices.ContainsFunc(s.Shards(), func(s replicated.ShardStatus) bool { return s.Outdated }) {
+		r.Failure = "started from an older copy of its folder; it does not vote until it has caught up"
+	}
+	if n := s.node.Peer(); s.node.ComputeOnly() {
+		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.Member) bool { return !n.Up(m.ID) })
+	}
+	if e := s.store.Engine(); e != nil && e.Leads(kv.Control) && !s.repairer.PassDue() && s.countsCurrent.Load() {
+		r.Ring, r.Pending = c.PassVersion.Load(), c.Misplaced.Load()
+	}
+	return r
+}
+
+// Shards returns the state of the replicated shards; nothing on a single server or a compute-only node.
+func (s *Service) Shards() []replicated.ShardStatus {
+	if s.store.Engine() == nil {
+		return nil
+	}
+	return s.store.Engine().Status()
+}
+
+func (s *Service) serveReport(context.Context, *peer.Conn, []byte) ([]byte, error) {
+	return json.Marshal(s.report())
+}
+
+// reports returns the reports of this member and of those others that answer, by their ids.
+func (s *Service) reports(ctx context.Context, members []membership.Member) map[string]report {
+	ctx, cancel := context.WithTimeout(ctx, 4*s.node.cfg.ElectionTimeout)
+	defer cancel()
+	n := s.node.Peer()
+	all := map[string]report{n.ID(): s.report()}
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	for _, m := range members {
+		asking.Go(func() {
+			var r report
+			if text, err := n.Call(ctx, m.ID, methodReport, nil); err == nil && json.Unmarshal(text, &r) == nil {
+				mu.Lock()
+				all[m.ID] = r
+				mu.Unlock()
+			}
+			if m.ComputeOnly && !s.node.ComputeOnly() && (r.Started == 0 || r.CutOff) {
+				_ = n.TellServers(ctx, m.ID) // again with the next report
+			}
+		})
+	}
+	asking.Wait()
+	return all
+}
+
+// pendingIn returns the copies that are missing or misplaced in a version of the ring; -1 if they are not counted yet.
+func pendingIn(reports map[string]report, version uint64) int64 {
+	for _, r := range reports {
+		if r.Ring == version {
+			return r.Pending
+		}
+	}
+	return -1
+}
+
+// PendingReplicas returns the number of replicas that the replicator's last pass has left missing or misplaced, or -1 if no
+// pass has checked this version of the ring.
+func (s *Service) PendingReplicas(ctx context.Context, version uint64) int64 {
+	if !s.store.Alone() {
+		return pendingIn(s.reports(ctx, s.node.Peer().Roster().Storing()), version)
+	}
+	c := s.repairer.Counters()
+	if c.PassVersion.Load() != version { // PassVersion is stored after Misplaced
+		return -1
+	}
+	return c.Misplaced.Load()
+}

@@ -1,0 +1,94 @@
+package cluster
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/controller"
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/repair"
+)
+
+// Hosts is what the package needs of the records of hosts, instances and volumes.
+type Hosts interface {
+	Hosts(ctx context.Context) ([]records.HostUsage, error)
+	InstancesOn(ctx context.Context, host string) ([]*records.Instance, error)
+	RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error)
+	VolumesOn(ctx context.Context, host string) (map[string]*records.Volume, error)
+	ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error)
+	CordonHost(ctx context.Context, id string, cordoned bool) error
+	DrainHost(ctx context.Context, id string, again bool) error
+	RemoveHost(ctx context.Context, id string) error
+}
+
+// Repairer is what the package needs of the repair of blobs.
+type Repairer interface {
+	Counters() *repair.Counters
+	PassDue() bool
+	Wake()
+}
+
+// Config holds what a Service needs.
+type Config struct {
+	Node     *Node // after Resume
+	Ring     *repair.Manager
+	Repairer Repairer
+	Hosts    Hosts
+	// RevokeBlobLeases ends the blob leases of a node that was removed.
+	RevokeBlobLeases func(ctx context.Context, node string) error
+
+	Version     string // of the program, for the status
+	Logger      *slog.Logger
+	Controllers *controller.Metrics // may be nil
+}
+
+// Service performs the operator's commands for the cluster, and runs the coordinator while this node leads the control
+// shard. It is safe for concurrent use.
+type Service struct {
+	cfg      Config
+	node     *Node
+	store    *membership.Store
+	ring     *repair.Manager
+	repairer Repairer
+	hosts    Hosts
+	started  time.Time
+
+	// countsCurrent is set on the coordinator while all nodes report, and none needs another pass of the replicator.
+	countsCurrent   atomic.Bool
+	differingShards atomic.Int64 // at the last comparison of their replicas
+
+	stop    context.CancelFunc
+	running sync.WaitGroup
+}
+
+// New returns a Service that does no background work until Start is called.
+func New(c Config) *Service {
+	return &Service{
+		cfg: c, node: c.Node, store: c.Node.store.KV, ring: c.Ring, repairer: c.Repairer, hosts: c.Hosts,
+		started: time.Now(),
+	}
+}
+
+// Start lets the node serve reports and commands and act as the coordinator, as soon as it is connected. The caller must
+// call Stop.
+func (s *Service) Start(ctx context.Context) {
+	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.node.OnConnect(func(p *membership.Node) {
+		p.Handle(methodReport, s.serveReport)
+		if !s.node.ComputeOnly() {
+			p.Handle(methodCommand, s.serveCommand)
+		}
+		s.running.Go(func() { s.store.Coordinate(ctx, s.coordinate) })
+	})
+}
+
+// Stop ends the background work and waits for it.
+func (s *Service) Stop() {
+	s.stop()
+	s.running.Wait()
+}

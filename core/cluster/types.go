@@ -1,0 +1,102 @@
+package cluster
+
+import "time"
+
+// Invitation asks for a token, and returns it.
+type Invitation struct {
+	Valid   time.Duration `json:"valid"`             // in nanoseconds
+	Address string        `json:"address,omitempty"` // where this server listens for members
+	Token   string        `json:"token,omitempty"`
+}
+
+// Status is the cluster as one member sees it. A server that is alone has no members.
+type Status struct {
+	Nodes           []NodeStatus `json:"members"`
+	Hosts           []HostStatus `json:"hosts,omitempty"`   // not known without a majority
+	Problem         string       `json:"problem,omitempty"` // why this member cannot answer requests
+	Tolerates       int          `json:"tolerates"`         // members that may fail now without stopping writes
+	Exposed         int          `json:"exposed"`           // partitions whose replicas the ring puts on one machine
+	PendingVotes    int          `json:"pendingVotes"`      // votes that are yet to be given or taken
+	PendingMoves    int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
+	PendingReplicas int64        `json:"pendingCopies"`     // copies of blobs that are missing or misplaced; -1 if not known
+}
+
+// NodeStatus is the state of a server of a cluster.
+type NodeStatus struct {
+	ID          string   `json:"id"`
+	Name        string   `json:"name"`
+	Address     string   `json:"address"`
+	Zone        string   `json:"zone,omitempty"`
+	State       string   `json:"state"` // joining, active or draining
+	Up          bool     `json:"up"`
+	Failure     string   `json:"failure,omitempty"` // of its store
+	Version     string   `json:"version,omitempty"`
+	Host        bool     `json:"host"`        // it runs instances
+	ComputeOnly bool     `json:"computeOnly"` // it stores no records and no blobs
+	Coordinator bool     `json:"coordinator"` // it does the background work that runs once
+	Votes       int      `json:"votes"`       // number of shards
+	Leads       int      `json:"leads"`
+	Devices     []uint16 `json:"devices"`
+	Blobs       int64    `json:"blobs"`
+	Bytes       int64    `json:"bytes"`
+}
+
+// HostStatus is the state of a member that runs instances.
+type HostStatus struct {
+	ID           string         `json:"id"`
+	Name         string         `json:"name"`
+	Address      string         `json:"address"`
+	Zones        []string       `json:"zones"`
+	Architecture string         `json:"architecture"`
+	Hypervisor   string         `json:"hypervisor"`
+	State        string         `json:"state"` // up, lost, or down with Problem
+	Problem      string         `json:"problem,omitempty"`
+	Cordoned     bool           `json:"cordoned"`
+	Draining     bool           `json:"draining"`
+	VCPUs        int64          `json:"vcpus"`
+	UsedVCPUs    int64          `json:"usedVcpus"`
+	MemoryMiB    int64          `json:"memoryMiB"`
+	UsedMiB      int64          `json:"usedMiB"`
+	Volumes      int            `json:"volumes"`
+	Instances    []HostInstance `json:"instances"`
+}
+
+// HostInstance is an instance of a host. Other hosts are named by their ids.
+type HostInstance struct {
+	ID         string `json:"id"`
+	State      string `json:"state"`
+	RecoversOn string `json:"recoversOn,omitempty"` // if its host is lost now
+	MovesTo    string `json:"movesTo,omitempty"`
+	MoveError  string `json:"moveError,omitempty"`
+}
+
+// Change is a change of a member.
+type Change struct {
+	Verb  string `json:"verb"`   // cordon, drain, remove or promote; with Plan also join
+	Node  string `json:"member"` // name, address or id
+	Force bool   `json:"force,omitempty"`
+	Plan  bool   `json:"plan,omitempty"` // change nothing
+
+	InstancesOnly bool `json:"instancesOnly,omitempty"` // a drain leaves votes and blobs
+
+	// For a join.
+	Zone   string  `json:"zone,omitempty"`
+	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 is that of the largest device
+}
+
+// HostOnly reports whether the change leaves the votes and the blobs of the member.
+func (c Change) HostOnly() bool {
+	return c.Verb == "cordon" || c.Verb == "drain" && c.InstancesOnly
+}
+
+// Plan is what a change moves, and what is left afterwards.
+type Plan struct {
+	Shards   int   `json:"shards"` // whose voters change
+	Moves    int   `json:"moves"`  // replicas of partitions
+	Bytes    int64 `json:"bytes"`  // an estimate
+	Voters   int   `json:"voters"` // of the control shard
+	Replicas int   `json:"copies"` // of each blob
+
+	Instances int `json:"instances"` // that the member has
+	Volumes   int `json:"volumes"`
+}

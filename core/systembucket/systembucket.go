@@ -1,0 +1,174 @@
+// Package systembucket stores machine images and snapshots in a bucket of the system, which belongs to an account without
+// users. So they are as durable as all other objects, with checksums and repair.
+//
+// An object is stored completely or not at all, whatever its size. Open aborts the uploads that a crash has interrupted.
+//
+// The package needs the object service. It does not know what the objects contain.
+package systembucket
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/aureole-cloud/aureole/core/compute/diskfile"
+	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
+	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/core/object/tagging"
+)
+
+// Buckets creates buckets.
+type Buckets interface {
+	CreateBucket(context.Context, iam.Principal, object.CreateBucketInput) (object.Bucket, error)
+}
+
+// Objects stores whole objects.
+type Objects interface {
+	Put(context.Context, iam.Principal, *object.PutInput) (*object.PutResult, error)
+	Get(context.Context, iam.Principal, *object.GetInput) (*object.GetResult, error)
+	Delete(context.Context, iam.Principal, *object.DeleteInput) (*object.DeleteResult, error)
+}
+
+// Uploads stores objects in parts.
+type Uploads interface {
+	CreateUpload(context.Context, iam.Principal, *object.CreateUploadInput) (*object.Upload, error)
+	UploadPart(context.Context, iam.Principal, *object.PartInput) (*object.PutResult, error)
+	CompleteUpload(context.Context, iam.Principal, *object.CompleteInput) (*object.PutResult, error)
+	AbortUpload(ctx context.Context, who iam.Principal, bucket, key, uploadID string) error
+	ListUploads(context.Context, iam.Principal, *object.ListUploadsInput) (*object.ListUploadsPage, error)
+}
+
+// Config holds what the package needs of the object service.
+type Config struct {
+	Buckets Buckets
+	Objects Objects
+	Uploads Uploads
+	Alone   bool // the server is in no cluster
+}
+
+// Bucket is the bucket of the system.
+type Bucket struct {
+	uploads Uploads
+	objects Objects
+}
+
+var _ diskfile.Objects = (*Bucket)(nil)
+
+const (
+	systemAccount = "000000000000"
+	systemBucket  = "aureole-images"
+)
+
+// system returns the owner of the bucket.
+func system() iam.Principal {
+	return iam.Principal{
+		AccountID: systemAccount, CanonicalID: fmt.Sprintf("%064d", 0), DisplayName: "aureole", UserID: systemAccount,
+		ARN: "arn:aws:iam::" + systemAccount + ":root", Root: true,
+	}
+}
+
+// Open opens the bucket, which it creates on the first start.
+func Open(ctx context.Context, c Config) (*Bucket, error) {
+	_, err := c.Buckets.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})
+	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone { // a cluster has it from its first member
+		return nil, fmt.Errorf("bucket of machine images: %w", err)
+	}
+	s := &Bucket{objects: c.Objects, uploads: c.Uploads}
+	return s, s.dropUploads(ctx, c.Alone)
+}
+
+// dropUploads aborts the uploads that a crash has interrupted. They are started again from the beginning.
+func (s *Bucket) dropUploads(ctx context.Context, alone bool) error {
+	for {
+		page, err := s.uploads.ListUploads(ctx, system(), &object.ListUploadsInput{Bucket: systemBucket, Max: 1000})
+		if err != nil {
+			return fmt.Errorf("uploads of machine images: %w", err)
+		}
+		for _, u := range page.Uploads {
+			if !alone && time.Since(u.Initiated) < 24*time.Hour {
+				continue // another member may be writing it
+			}
+			if err := s.uploads.AbortUpload(ctx, system(), systemBucket, u.Key, u.UploadID); err != nil {
+				return fmt.Errorf("upload of a machine image that was cut off: %w", err)
+			}
+		}
+		if !page.Truncated || !alone {
+			return nil
+		}
+	}
+}
+
+// Large objects are uploaded in parts, at most maxParts each. A single upload is limited to 5 GiB, and images can be
+// larger.
+const (
+	minPart  = 64 << 20
+	maxParts = 10_000
+)
+
+// Put implements diskfile.Objects.
+func (s *Bucket) Put(ctx context.Context, key string, body io.Reader, size int64) error {
+	if size > minPart {
+		return s.Upload(ctx, system(), records.Location{Bucket: systemBucket, Key: key, Size: size}, body, nil)
+	}
+	_, err := s.objects.Put(ctx, system(), &object.PutInput{Bucket: systemBucket, Key: key, Body: body, Size: size})
+	return err
+}
+
+// Upload writes an object in parts to any bucket, with the permissions of who.
+func (s *Bucket) Upload(ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag) (err error) {
+	bucket, key, size := to.Bucket, to.Key, to.Size
+	in := &object.CreateUploadInput{Bucket: bucket, Key: key}
+	for _, t := range tagged {
+		in.Tags = append(in.Tags, tagging.Tag(t))
+	}
+	up, err := s.uploads.CreateUpload(ctx, who, in)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			// Abort the upload even if ctx is done. If that fails, the next start does it in the system's bucket.
+			err = errors.Join(err, s.uploads.AbortUpload(context.WithoutCancel(ctx), who, bucket, key, up.UploadID))
+		}
+	}()
+	part := max(minPart, (size+maxParts-1)/maxParts)
+	done := object.CompleteInput{Bucket: bucket, Key: key, UploadID: up.UploadID, ObjectSize: &size}
+	for left := size; left > 0; {
+		n := min(part, left)
+		number := len(done.Parts) + 1
+		res, err := s.uploads.UploadPart(ctx, who, &object.PartInput{
+			Bucket: bucket, Key: key, UploadID: up.UploadID, PartNumber: number, Body: io.LimitReader(body, n), Size: n,
+		})
+		if err != nil {
+			return err
+		}
+		done.Parts = append(done.Parts, object.CompletePart{Number: number, ETag: res.ETag})
+		left -= n
+	}
+	_, err = s.uploads.CompleteUpload(ctx, who, &done)
+	return err
+}
+
+// Get implements diskfile.Objects and imagecache.Objects.
+func (s *Bucket) Get(ctx context.Context, key string) (io.ReadCloser, int64, error) {
+	return s.Open(ctx, system(), systemBucket, key)
+}
+
+// Open implements diskfile.Objects.
+func (s *Bucket) Open(ctx context.Context, who iam.Principal, bucket, key string) (io.ReadCloser, int64, error) {
+	res, err := s.objects.Get(ctx, who, &object.GetInput{Bucket: bucket, Key: key})
+	if err != nil {
+		return nil, 0, err
+	}
+	return res.Body, res.Size, nil
+}
+
+// Delete implements diskfile.Objects.
+func (s *Bucket) Delete(ctx context.Context, key string) error {
+	_, err := s.objects.Delete(ctx, system(), &object.DeleteInput{Bucket: systemBucket, Key: key})
+	return err
+}

@@ -1,0 +1,328 @@
+// Package datadir manages the first data folder: its files, the lock that reserves it for one process, and its schema.
+//
+//	DATA/aureole.json   identity and schema number of the folder
+//	DATA/NAME.copy      copies of aureole.json, aureole-device.json and node.key, which restore a damaged one
+//	DATA/LOCK           locked by the process that uses the folder
+//	DATA/store/         the transactional store (Pebble)
+//	DATA/store-log/     its replicated logs, on a member of a cluster
+//	DATA/original       tells the folder of a member from its copies
+//	DATA/blobs/         the device of this folder
+//	DATA/aureole-device.json  which device that is; other data folders have only this file and blobs/
+//	DATA/node.key       encrypts stored secrets (mode 0600)
+//	DATA/credentials    the root account's keys, an AWS shared credentials file (0600)
+//	DATA/admin.sock     socket of the running server's admin API (0600)
+//	DATA/instance-identity.pem  signs identity documents of instances: key and certificate (0600)
+//	DATA/tls/           the self-signed certificate and its CA
+//	DATA/server.json    addresses of the running server
+//	DATA/snapshots/     data of running backups; removed with them
+//	DATA/aureole-restore.json  a restore to the folder is running, or was interrupted
+//
+// Only one process at a time can use a folder. The lock belongs to the kernel, so a killed process leaves none behind. A
+// folder with a newer schema is refused and not changed. A folder with an older one is migrated in steps, which can be
+// repeated after a crash. Files are written durably and atomically.
+//
+// [OpenStore] and [OpenDevices] open the store and the devices that the data directories of a server hold. Neither takes an
+// empty directory for a new store or device once the server has started, because its disk may only be unmounted.
+//
+// The package needs a local file system with flock. It does not know what the rows and the blobs mean.
+package datadir
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/google/uuid"
+	"golang.org/x/sys/unix"
+)
+
+// Errors of this package. Returned errors wrap them.
+var (
+	// ErrInUse means that another process has locked the folder.
+	ErrInUse = errors.New("data folder is in use by another process")
+	// ErrNewerSchema means that a newer version of the program wrote the folder.
+	ErrNewerSchema = errors.New("data folder was written by a newer version")
+	// ErrForeign means that the folder contains other files.
+	ErrForeign = errors.New("not a data folder of aureole")
+	// ErrNoServer means that no server runs on the folder.
+	ErrNoServer = errors.New("no server runs")
+)
+
+// Manifest is the content of aureole.json.
+type Manifest struct {
+	Schema  int       `json:"schema"`
+	ID      string    `json:"id"` // id of this server, chosen on the first start
+	Created time.Time `json:"created"`
+	Started bool      `json:"started"` // a server has started successfully at least once
+
+	// KeepOrphans says that a repair has lost records of objects. Bodies without a record are then kept.
+	KeepOrphans bool `json:"keepOrphans,omitempty"`
+
+	// Starts is the number of starts of the server, which its store counts as well. 0 means unknown.
+	Starts int64 `json:"starts,omitempty"`
+
+	// Member is set if the server is a member of a cluster.
+	Member *Membership `json:"member,omitempty"`
+
+	// Spares are the folders that have or had a copy of the store, if it has several.
+	Spares []string `json:"spares,omitempty"`
+}
+
+// Dir is a data folder that this process has locked.
+type Dir struct {
+	path     string
+	lock     *os.File
+	manifest Manifest
+	fresh    bool
+}
+
+// Open locks a data folder. It makes the folder if it is missing or empty, and migrates it if it has an older schema. The
+// caller must call Close.
+func Open(path string) (*Dir, error) { return open(path, current()) }
+
+// OpenExisting is like Open, but fails if there is no data folder.
+func OpenExisting(path string) (*Dir, error) {
+	d := Dir{path: path}
+	if err := d.readManifest(current()); err != nil {
+		return nil, err
+	}
+	if d.fresh {
+		return nil, fmt.Errorf("%s: %w: it has no aureole.json", path, ErrForeign)
+	}
+	if err := CheckOwner(path); err != nil {
+		return nil, err
+	}
+	return Open(path)
+}
+
+// CheckOwner returns an error if root runs a command on the folder of a server that runs as another user. That server
+// could not use files that root makes there: the kernel does not allow hard links to files of other users, so later
+// backups would lack them. And root would follow symbolic links that the other user has made.
+func CheckOwner(path string) error {
+	fi, err := os.Stat(DeviceDir(path))
+	if err != nil {
+		return nil // there are no files of another user
+	}
+	if st, ok := fi.Sys().(*syscall.Stat_t); ok && os.Geteuid() == 0 && st.Uid != 0 {
+		return fmt.Errorf("%s belongs to user %d: %w", path, st.Uid, fs.ErrPermission)
+	}
+	return nil
+}
+
+// open is like Open with the given layout. Tests use it for older and newer schemas.
+func open(path string, l layout) (_ *Dir, err error) {
+	if err := makeFolder(path); err != nil {
+		return nil, fmt.Errorf("data folder: %w", err)
+	}
+	d := &Dir{path: path}
+	// Read the manifest before making the lock file, so that other and newer folders are not changed.
+	if err := d.readManifest(l); err != nil {
+		return nil, err
+	}
+	if d.lock, err = lockFile(filepath.Join(path, "LOCK")); err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	defer func() {
+		if err != nil {
+			d.Close()
+		}
+	}()
+	// Read it again under the lock, because another process may have made or migrated the folder meanwhile.
+	if err := d.readManifest(l); err != nil {
+		return nil, err
+	}
+	if d.fresh {
+		d.manifest = Manifest{Schema: l.schema, ID: uuid.NewString(), Created: time.Now().UTC().Truncate(time.Second)}
+		if err := d.writeManifest(); err != nil {
+			return nil, err
+		}
+		return d, nil
+	}
+	if err := errors.Join(d.migrate(l), d.removeAdminToken()); err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// Path returns the path of the folder.
+func (d *Dir) Path() string { return d.path }
+
+// ID returns the id of the server, which is chosen on the first start.
+func (d *Dir) ID() string { return d.manifest.ID }
+
+// Fresh reports whether Open has made the folder.
+func (d *Dir) Fresh() bool { return d.fresh }
+
+// Store returns the folder of the store.
+func (d *Dir) Store() string { return StoreDir(d.path) }
+
+// Snapshots returns the folder for snapshots of the store. They are removed when the process that made them ends, or on
+// the next start.
+func (d *Dir) Snapshots() string { return filepath.Join(d.path, "snapshots") }
+
+// Machines returns the folder for the disks, consoles and cached images of instances.
+func (d *Dir) Machines() string { return filepath.Join(d.path, "machines") }
+
+// TLS returns the folder of the self-signed certificate.
+func (d *Dir) TLS() string { return TLSDir(d.path) }
+
+// InstanceIdentity returns the file with the key and the certificate for identity documents of instances.
+func (d *Dir) InstanceIdentity() string { return filepath.Join(d.path, "instance-identity.pem") }
+
+// Credentials returns the file with the root account's keys.
+func (d *Dir) Credentials() string { return CredentialsFile(d.path) }
+
+// CredentialsFile returns the file with the root account's keys in the data folder path.
+func CredentialsFile(path string) string { return filepath.Join(path, "credentials") }
+
+// TLSDir returns the folder of the self-signed certificate in the data folder path.
+func TLSDir(path string) string { return filepath.Join(path, "tls") }
+
+// DeviceDir returns the folder of the device in a data folder, which may be the first or any other.
+func DeviceDir(path string) string { return filepath.Join(path, "blobs") }
+
+// NodeKey returns the key that encrypts stored secrets. It generates one on the first start.
+func (d *Dir) NodeKey() ([]byte, error) {
+	key, err := secret(filepath.Join(d.path, "node.key"), d.hasStore())
+	if err != nil {
+		return nil, err
+	}
+	return hex.DecodeString(key)
+}
+
+// hasStore reports whether there may be encrypted secrets. If so, a missing key must not be replaced with a new one.
+func (d *Dir) hasStore() bool {
+	_, err := os.Stat(filepath.Join(d.Store(), "CURRENT"))
+	if err == nil {
+		return true
+	}
+	entries, err := os.ReadDir(d.Store())
+	return err == nil && len(entries) > 0
+}
+
+// removeAdminToken removes the file with which older versions authenticated commands.
+func (d *Dir) removeAdminToken() error {
+	err := os.Remove(filepath.Join(d.path, "admin.token"))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// Close unlocks the folder.
+func (d *Dir) Close() error {
+	if d.lock == nil {
+		return nil
+	}
+	err := d.lock.Close() // the kernel releases the lock when the descriptor is closed
+	d.lock = nil
+	return err
+}
+
+func (d *Dir) readManifest(l layout) error {
+	if _, err := os.Stat(filepath.Join(d.path, restoreFile)); err == nil {
+		return fmt.Errorf("%s: %w: a restore into it was not finished; run aureole restore again", d.path, ErrForeign)
+	}
+	name := filepath.Join(d.path, "aureole.json")
+	data, err := readKept(name, d.lock != nil)
+	if errors.Is(err, fs.ErrNotExist) {
+		d.fresh = true
+		return d.checkEmpty()
+	}
+	if err != nil {
+		return fmt.Errorf("data folder: %w", err)
+	}
+	var m Manifest
+	if err := json.Unmarshal(data, &m); err != nil || m.Schema < 1 {
+		return fmt.Errorf("%s: %w: aureole.json is damaged; restore it from a backup", d.path, ErrForeign)
+	}
+	if m.Schema > l.schema && (m.Schema != memberSchema || m.Member == nil) {
+		return fmt.Errorf("%s: %w: its schema is %d, this program knows up to %d", d.path, ErrNewerSchema, m.Schema, l.schema)
+	}
+	d.manifest, d.fresh = m, false
+	return nil
+}
+
+// checkEmpty returns an error if the folder has other content, for example because --data is mistyped. Files that a first
+// start makes before the manifest are allowed.
+func (d *Dir) checkEmpty() error {
+	entries, err := os.ReadDir(d.path)
+	if err != nil {
+		return fmt.Errorf("data folder: %w", err)
+	}
+	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.TrimSuffix(e.Name(), ".copy") == deviceFile }) {
+		return fmt.Errorf("%s: %w: it holds a device, but aureole.json is missing; restore that file from a backup, or name the server's first folder first", d.path, ErrForeign)
+	}
+	for _, e := range entries {
+		switch e.Name() {
+		case "LOCK", "lost+found", "aureole.json.tmp", "aureole.json.copy", "aureole.json.copy.tmp":
+		default:
+			return fmt.Errorf("%s: %w: it holds %q but no aureole.json; give an empty folder", d.path, ErrForeign, e.Name())
+		}
+	}
+	return nil
+}
+
+func (d *Dir) writeManifest() error {
+	data, err := json.MarshalIndent(d.manifest, "", "  ")
+	if err != nil {
+		return err
+	}
+	return writeKept(filepath.Join(d.path, "aureole.json"), append(data, '\n'), 0o600)
+}
+
+// lockFile locks a file. It returns ErrInUse if another process has the lock.
+func lockFile(name string) (*os.File, error) {
+	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		f.Close()
+		if errors.Is(err, unix.EWOULDBLOCK) {
+			return nil, ErrInUse
+		}
+		return nil, fmt.Errorf("lock: %w", err)
+	}
+	return f, nil
+}
+
+// secret reads 32 random bytes in hex from a file. If the file is missing, it generates them, or returns an error if
+// mustExist is true.
+func secret(name string, mustExist bool) (string, error) {
+	s, err := readSecret(name)
+	if !errors.Is(err, fs.ErrNotExist) || mustExist {
+		if errors.Is(err, fs.ErrNotExist) {
+			err = fmt.Errorf("%s is missing; without it the secrets in the store cannot be read, restore it from a backup", name)
+		}
+		return s, err
+	}
+	var b [32]byte
+	rand.Read(b[:])
+	s = hex.EncodeToString(b[:])
+	return s, writeKept(name, []byte(s+"\n"), 0o600)
+}
+
+func readSecret(name string) (string, error) {
+	data, err := readKept(name, true)
+	if err != nil {
+		return "", err
+	}
+	s := string(data)
+	for len(s) > 0 && (s[len(s)-1] == '\n' || s[len(s)-1] == '\r') {
+		s = s[:len(s)-1]
+	}
+	if b, err := hex.DecodeString(s); err != nil || len(b) != 32 {
+		return "", fmt.Errorf("%s does not hold 32 bytes in hex; restore it from a backup", name)
+	}
+	return s, nil
+}

@@ -1,0 +1,329 @@
+package datadir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// DefaultReplicas is the number of replicas of a blob unless the operator chooses one. A ring with fewer devices makes fewer.
+const DefaultReplicas = 3
+
+// ClusterOverload is so high that the ring keeps replicas on different nodes whatever the weights are.
+const ClusterOverload = 1e6
+
+// Reasons why a directory cannot become a device.
+var (
+	ErrUnusable     = errors.New("the directory cannot be used")
+	ErrDeviceExists = errors.New("the directory holds a device")
+)
+
+// DevicesConfig says how to open the devices of a server.
+type DevicesConfig struct {
+	Store     *cluster.Store
+	DataDirs  []string // directories that must be devices; none on a compute-only node
+	Replicas  int      // 0 keeps the number that the ring has, or DefaultReplicas for a new ring
+	Zone      string   // failure domain of new devices
+	Joined    bool     // the server has joined a cluster that another server founded
+	OpenFiles int      // per device
+	Logger    *slog.Logger
+
+	// Remote returns the device of another node, or nil for a device of this node.
+	Remote func(ring.Device) blobpool.Remote
+}
+
+// Devices connects the ring with the data directories of this server.
+type Devices struct {
+	Manager *repair.Manager
+
+	dir        *Dir
+	cfg        DevicesConfig
+	openErrors sync.Map // by device id, why the device could not be opened
+}
+
+// OpenDevices opens the ring and its devices, which it creates on the first start. The caller must then call
+// ApplyConfig, and finally Close.
+func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, err error) {
+	ds := &Devices{dir: dir, cfg: cfg}
+	c := repair.ManagerConfig{
+		Store: cfg.Store, Pool: blobpool.DefaultConfig(), Ring: ring.DefaultConfig(), OpenDevice: ds.openDevice,
+		Remote: cfg.Remote, Logger: cfg.Logger.With("part", "ring"),
+	}
+	c.Ring.Replicas, c.Pool.Logger = cmp.Or(cfg.Replicas, DefaultReplicas), cfg.Logger.With("part", "blobs")
+	for _, path := range cfg.DataDirs {
+		// Check the directory first: an unusable one would stay in the ring.
+		if err := PrepareDevice(path); err != nil {
+			return nil, fmt.Errorf("data: %w", err)
+		}
+		c.Devices = append(c.Devices, ds.describe(path, "", 0))
+	}
+	if ds.Manager, err = repair.OpenManager(ctx, c); err != nil {
+		return nil, err
+	}
+	return ds, nil
+}
+
+// Close closes the ring and the devices.
+func (ds *Devices) Close() error { return ds.Manager.Close() }
+
+// ApplyConfig makes the ring match the configuration: new data directories become devices, moved ones are recognized, and
+// the number of replicas is set. On a single server it fails if too few devices are open for a write.
+func (ds *Devices) ApplyConfig(ctx context.Context) error {
+	if err := errors.Join(ds.prepareRing(ctx), ds.matchDirs(ctx)); err != nil {
+		return err
+	}
+	if n := ds.cfg.Replicas; n > 0 && n != ds.Manager.Ring().Replicas() {
+		if _, err := ds.Manager.Change(ctx, func(b *ring.Builder) error { return b.SetReplicas(n) }); err != nil {
+			return fmt.Errorf("replicas: %w", err)
+		}
+	}
+	for _, full := range ds.full() {
+		ds.cfg.Logger.Warn(full)
+	}
+	for _, d := range ds.Manager.Ring().All() {
+		if shared := ds.SharedDisk(d.Hint); shared != "" && d.Node == ds.dir.ID() {
+			ds.cfg.Logger.Warn(shared)
+		}
+	}
+	return ds.checkQuorum()
+}
+
+// Err returns an error while too few devices accept writes.
+func (ds *Devices) Err() error {
+	if up, need := ds.writable(); up < need {
+		return fmt.Errorf("%d devices take writes and %d are needed", up, need)
+	}
+	return nil
+}
+
+// Warnings returns a message for the operator about each device that accepts no blobs.
+func (ds *Devices) Warnings() []string { return append(ds.unusable(), ds.full()...) }
+
+// Candidate returns the device that a directory would become, without changing anything. A weight of 0 means the size of
+// the file system. It returns ErrUnusable or ErrDeviceExists if the directory cannot become a device.
+func (ds *Devices) Candidate(path, zone string, weight float64) (d ring.Device, err error) {
+	if !filepath.IsAbs(path) {
+		return d, fmt.Errorf("%w: %q is not absolute", ErrUnusable, path)
+	}
+	if weight < 0 {
+		return d, fmt.Errorf("%w: the weight %g is negative", ErrUnusable, weight)
+	}
+	if have := ds.deviceAt(path); have != nil {
+		return d, fmt.Errorf("%w: %s is device %d already", ErrDeviceExists, path, have.ID)
+	}
+	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
+		// If its disk is not mounted, a directory made here would be on another disk.
+		return d, fmt.Errorf("%w: %s does not exist: mount its disk, then make the directory", ErrUnusable, path)
+	}
+	if have, err := ReadDevice(path); err == nil {
+		return d, fmt.Errorf("%w: %s holds device %d of a server; give an empty directory", ErrDeviceExists, path, have.ID)
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return d, fmt.Errorf("%w: %w", ErrUnusable, err)
+	}
+	return ds.describe(path, zone, weight), nil
+}
+
+// Add makes a directory a device of the running server. The arguments and errors are those of Candidate.
+func (ds *Devices) Add(ctx context.Context, path, zone string, weight float64) (blobref.DeviceID, error) {
+	d, err := ds.Candidate(path, zone, weight)
+	if err != nil {
+		return 0, err
+	}
+	if err := PrepareDevice(path); err != nil {
+		return 0, fmt.Errorf("%w: %w", ErrUnusable, err)
+	}
+	id, _, err := ds.Manager.AddDevice(ctx, d)
+	return id, err
+}
+
+// prepareRing is for the first start of a member that has joined. From then on, copies are kept on different machines even if
+// these differ in size. Devices that an interrupted first start has added get their weight.
+func (ds *Devices) prepareRing(ctx context.Context) error {
+	if !ds.cfg.Joined || len(ds.cfg.DataDirs) == 0 || ds.dir.Started() {
+		return nil
+	}
+	rg := ds.Manager.Ring()
+	if rg.Overload() == ClusterOverload && ds.deviceAt(ds.cfg.DataDirs[0]) == nil {
+		return nil
+	}
+	_, err := ds.Manager.Change(ctx, func(b *ring.Builder) error {
+		err := b.SetOverload(ClusterOverload)
+		for _, d := range rg.All() {
+			if d.Node == ds.dir.ID() && d.Weight == 0 {
+				err = errors.Join(err, b.SetWeight(d.ID, SizeGiB(d.Hint)))
+			}
+		}
+		return err
+	})
+	return err
+}
+
+// openDevice opens the device of a data folder. If the folder of a known device is empty, its disk is probably not
+// mounted, so this is an error. A device is new only on the first start, or if its weight is 0, which is the case while
+// AddDevice adds it.
+func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.Device, err error) {
+	defer func() {
+		if err != nil {
+			ds.openErrors.Store(d.ID, fmt.Errorf("device %d at %s: %w", d.ID, d.Hint, err))
+		} else {
+			ds.openErrors.Delete(d.ID)
+		}
+	}()
+	if d.Node != ds.dir.ID() {
+		return nil, nil
+	}
+	mayCreate := !ds.dir.Started() || d.Weight == 0
+	if err := ClaimDevice(d.Hint, Device{Region: ds.dir.ID(), ID: uint16(d.ID)}, mayCreate); err != nil {
+		return nil, err
+	}
+	dir := DeviceDir(d.Hint)
+	_, was := os.Stat(dir)
+	dev, err := blobpool.OpenLocal(ctx, blob.Options{Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob")})
+	if err != nil && mayCreate && errors.Is(was, fs.ErrNotExist) {
+		// The device could not be made. Leave the folder as it was, for another try.
+		err = errors.Join(err, os.RemoveAll(dir), UnclaimDevice(d.Hint))
+	}
+	return dev, err
+}
+
+// describe describes the device of a data folder on this machine.
+func (ds *Devices) describe(path, zone string, weight float64) ring.Device {
+	if weight == 0 {
+		weight = SizeGiB(path)
+	}
+	return ring.Device{Node: ds.dir.ID(), Zone: cmp.Or(zone, ds.cfg.Zone), Name: filepath.Base(path), Hint: path, Weight: weight}
+}
+
+// matchDirs checks that every --data folder is a device. It adds new ones and updates the paths of moved ones. Devices
+// that were added to the running server need no --data, because the ring knows their folders.
+func (ds *Devices) matchDirs(ctx context.Context) error {
+	for _, path := range ds.cfg.DataDirs {
+		if ds.deviceAt(path) != nil {
+			continue
+		}
+		have, err := ReadDevice(path)
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			id, _, err := ds.Manager.AddDevice(ctx, ds.describe(path, "", 0))
+			if err != nil {
+				return fmt.Errorf("data: %w", err)
+			}
+			ds.cfg.Logger.Info("new device", "device", id, "path", path)
+			continue
+		case err != nil:
+			return err
+		}
+		id := blobref.DeviceID(have.ID)
+		if _, ok := ds.Manager.Ring().Device(id); !ok || have.Region != ds.dir.ID() {
+			return fmt.Errorf("data: %s: %w: it holds a device that this server does not have", path, ErrForeign)
+		}
+		ds.cfg.Logger.Info("device moved", "device", id, "path", path)
+		if _, err := ds.Manager.Change(ctx, func(b *ring.Builder) error { return b.SetHint(id, path) }); err != nil {
+			return fmt.Errorf("data: %s: %w", path, err)
+		}
+		if err := ds.Manager.Reopen(ctx, id); err != nil {
+			return fmt.Errorf("data: %s: %w", path, err)
+		}
+	}
+	return nil
+}
+
+func (ds *Devices) deviceAt(path string) *ring.Device {
+	for _, d := range ds.Manager.Ring().All() {
+		if d.Node == ds.dir.ID() && d.Hint == path {
+			return &d
+		}
+	}
+	return nil
+}
+
+// SharedDisk returns a warning if the device at path is on the same file system as one with a lower number, or "".
+func (ds *Devices) SharedDisk(path string) string {
+	for _, d := range ds.Manager.Ring().All() {
+		if d.Node != ds.dir.ID() {
+			continue
+		}
+		if d.Hint == path {
+			return ""
+		}
+		if SameFileSystem(d.Hint, path) {
+			return fmt.Sprintf("%s and %s are on one file system: copies on both are lost together when its disk fails", path, d.Hint)
+		}
+	}
+	return ""
+}
+
+// checkQuorum returns an error if too few devices are open to make writes durable; an operator must then check the missing
+// ones. If there are enough, the server starts, and devices that stay missing are marked as failed after some time.
+func (ds *Devices) checkQuorum() error {
+	if up, need := ds.writable(); up < need && ds.cfg.Store.Alone() { // other members may be starting too
+		err := fmt.Errorf("only %d of %d devices could be opened and %d are needed", up, len(ds.Manager.Ring().All()), need)
+		ds.openErrors.Range(func(_, why any) bool {
+			err = fmt.Errorf("%w; %w", err, why.(error))
+			return true
+		})
+		ways := "give an empty folder on another disk by a further --data"
+		if up > 0 {
+			ways += fmt.Sprintf(", or keep fewer copies by --replicas %d", 2*up-1) // of which up are a majority
+		}
+		return fmt.Errorf("%w; to start without what is missing, %s", err, ways)
+	}
+	return nil
+}
+
+// writable returns the number of devices that accept writes, and the number that a write needs.
+func (ds *Devices) writable() (up, need int) {
+	for _, u := range ds.Manager.Pool().Usage() {
+		if u.Attached && u.Health != blobpool.Broken && u.Device.State != ring.Failed {
+			up++
+		}
+	}
+	return up, ds.Manager.Ring().Quorum()
+}
+
+// full returns a message for each device that accepts no more bodies because it is full.
+func (ds *Devices) full() []string {
+	var full []string
+	for _, u := range ds.Manager.Pool().Usage() {
+		if u.Attached && u.Blob.Total > 0 && u.Blob.Free == 0 {
+			full = append(full, fmt.Sprintf("device %d at %s is full: free space there, or add a device; %d MiB are kept back",
+				u.Device.ID, u.Device.Hint, blob.DefaultReserve>>20))
+		}
+	}
+	return full
+}
+
+// unusable returns a message for each device that accepts no bodies because it is missing, broken or marked as failed.
+func (ds *Devices) unusable() []string {
+	var found []string
+	for _, u := range ds.Manager.Pool().Usage() {
+		id, what := u.Device.ID, ""
+		switch {
+		case u.Device.State == ring.Failed:
+			what = fmt.Sprintf("is marked failed: aureole ring activate %d takes it back, aureole ring remove %d forgets it", id, id)
+		case u.Device.Node != ds.dir.ID():
+			continue // its member reports it
+		case !u.Attached:
+			what = fmt.Sprintf("is missing: mount its disk, then run aureole ring activate %d", id)
+		case u.Health == blobpool.Broken:
+			what = fmt.Sprintf("is broken: look at its disk, then run aureole ring activate %d", id)
+		default:
+			continue
+		}
+		found = append(found, fmt.Sprintf("device %d at %s %s", id, u.Device.Hint, what))
+	}
+	return found
+}

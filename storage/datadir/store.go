@@ -1,0 +1,228 @@
+package datadir
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/mirror"
+)
+
+// NewestCopies returns the folders of the copies of a stopped server's store that are known to have all commits.
+func NewestCopies(dir *Dir) []string {
+	dirs := []string{dir.Store()}
+	if len(dir.Spares()) == 0 {
+		return dirs
+	}
+	for _, path := range dir.OtherSpares() {
+		dirs = append(dirs, StoreDir(path))
+	}
+	return mirror.Newest(dirs)
+}
+
+// VerifyStore implements mirror.Config.Verify.
+func VerifyStore(ctx context.Context, c local.Config, dir string) error {
+	c.Dir = dir
+	st, err := local.Open(c)
+	if errors.Is(err, local.ErrLocked) {
+		return fmt.Errorf("%w: %w", mirror.ErrInUse, err)
+	} else if err != nil {
+		return err
+	}
+	_, _, err = st.Verify(ctx)
+	for _, damage := range st.Damaged() {
+		err = errors.Join(err, damage)
+	}
+	return errors.Join(err, st.Close())
+}
+
+// StoreConfig says how to open the store of a server.
+type StoreConfig struct {
+	Engine   local.Config // OpenStore sets Dir, MustExist, Logger and FS
+	DataDirs []string     // all data directories of the server
+	Replicas int          // 1 or 3; 0 means 3 for a new server with three data directories, and otherwise no change
+	Logger   *slog.Logger
+}
+
+// Store is the store of a server, in one data directory or replicated over three.
+type Store struct {
+	KV *cluster.Store
+
+	dir    *Dir
+	cfg    StoreConfig
+	mirror *mirror.FS // nil if the store has one replica
+	spares []string   // the other data directories that have a replica
+}
+
+// OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last, or
+// belongs to another server. The caller must call Close.
+func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
+	s := &Store{dir: dir, cfg: cfg}
+	c := cfg.Engine
+	c.Dir, c.Logger = dir.Store(), cfg.Logger.With("part", "store")
+	c.MustExist = dir.Started() // after the first start, an empty directory means that the store was lost
+	if err := s.mirrorStore(ctx, &c); err != nil {
+		return nil, err
+	}
+	state, err := local.Open(c)
+	if errors.Is(err, local.ErrNewerFormat) {
+		return nil, fmt.Errorf("%w: %w", ErrNewerSchema, err)
+	} else if err != nil {
+		return nil, err
+	}
+	s.KV = cluster.NewStore(state)
+	if err := checkAge(ctx, s.KV, dir); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// Close closes the store.
+func (s *Store) Close() error { return s.KV.Close() }
+
+// RecordStart records that the server has started successfully. From then on, the store and the devices must exist.
+func (s *Store) RecordStart(ctx context.Context) error {
+	if err := countStart(ctx, s.KV, s.dir); err != nil {
+		return err
+	}
+	s.WriteSpares()
+	return nil
+}
+
+// Warnings returns messages for the operator about damaged files, about data that is kept because of an earlier loss, and
+// about replicas of the store that are not in use.
+func (s *Store) Warnings() []string {
+	var found []string
+	for _, d := range s.KV.Damaged() {
+		if !s.KV.Alone() {
+			found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read here; replace this member", d))
+			continue
+		}
+		found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read; stop the server and run aureole repair %s", d, s.dir.Path()))
+	}
+	if s.dir.KeepOrphans() {
+		found = append(found, "bodies without a record are kept since a repair lost records; aureole repair --forget-lost lets them go")
+	}
+	if s.mirror != nil {
+		for _, what := range s.mirror.Failures() {
+			found = append(found, what+": restart with its disk, or with a new one as a further --data")
+		}
+	}
+	return found
+}
+
+// mirrorStore makes c the configuration of a store with three copies, if the server has or is to get them.
+func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
+	copies := s.cfg.Replicas
+	switch {
+	case s.dir.Membership() != nil: // the other members have the copies
+		copies = 1
+	case copies != 0 || len(s.cfg.DataDirs) < mirror.Copies || len(s.dir.Spares()) > 0:
+	case !s.dir.Started():
+		copies = mirror.Copies
+	default:
+		s.cfg.Logger.Warn("the store is only in the first data folder; --store-copies 3 keeps it on three, and --store-copies 1 ends this warning")
+	}
+	if len(s.dir.Spares()) == 0 && copies != mirror.Copies {
+		return nil
+	}
+	folders, err := s.replicaDirs()
+	if err != nil {
+		return err
+	}
+	plain := *c
+	cfg := mirror.Config{Logger: c.Logger, Verify: func(dir string) error { return VerifyStore(ctx, plain, dir) }}
+	for _, path := range folders {
+		cfg.Dirs = append(cfg.Dirs, StoreDir(path))
+	}
+	if copies == 1 {
+		err := mirror.Dissolve(cfg)
+		for _, path := range folders[1:] {
+			if err == nil {
+				err = RemoveSpare(path)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return s.dir.SetSpares(nil)
+	}
+	if len(s.dir.Spares()) == 0 && len(folders) < mirror.Copies {
+		return errors.New("store-copies: three copies need three --data folders")
+	}
+	if err := s.dir.SetSpares(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.dir.Spares(), folders))))); err != nil {
+		return err
+	}
+	if s.mirror, err = mirror.Open(cfg); errors.Is(err, mirror.ErrNoQuorum) {
+		return fmt.Errorf("%w; mount the others and name them by --data, or accept one that may be outdated by --store-copies 1", err)
+	} else if err != nil {
+		return err
+	}
+	c.FS, c.OpenFiles, s.spares = s.mirror, max(80, c.OpenFiles/mirror.Copies), folders[1:]
+	return nil
+}
+
+// replicaDirs returns up to three data folders for the store: the first, those that have a copy, and then new ones. A folder
+// that had a copy and is empty now is not new: its disk may not be mounted.
+func (s *Store) replicaDirs() ([]string, error) {
+	folders, fresh := []string{s.dir.Path()}, []string(nil)
+	for _, path := range s.cfg.DataDirs {
+		if !s.dir.Started() { // nothing may be written to a folder that the ring will refuse
+			if err := PrepareDevice(path); err != nil {
+				return nil, fmt.Errorf("data: %w", err)
+			}
+		}
+		if err := s.dir.CheckSpare(path); err != nil {
+			return nil, err
+		}
+		_, noCopy := os.Stat(mirror.EpochFile(StoreDir(path)))
+		_, noDevice := ReadDevice(path)
+		switch {
+		case path == s.dir.Path():
+		case noCopy == nil:
+			folders = append(folders, path)
+		case noDevice == nil || !s.dir.Started() || !slices.Contains(s.dir.Spares(), path):
+			if err := s.dir.CheckNewSpare(path); err != nil {
+				return nil, err
+			}
+			fresh = append(fresh, path)
+		}
+	}
+	epoch := func(path string) uint64 { return mirror.Epoch(StoreDir(path)) }
+	for _, path := range s.dir.OtherSpares() { // like devices, they need not be named again
+		if len(s.cfg.DataDirs) < mirror.Copies && !slices.Contains(folders, path) && epoch(path) > 0 {
+			folders = append(folders, path)
+		}
+	}
+	slices.SortStableFunc(folders[1:], func(a, b string) int { return cmp.Compare(epoch(b), epoch(a)) }) // a replaced disk may be back
+	folders = append(folders, fresh...)
+	return folders[:min(len(folders), mirror.Copies)], nil
+}
+
+// WriteSpares enables the other folders with a copy of the store to take the place of the first.
+func (s *Store) WriteSpares() {
+	for _, path := range s.spares {
+		if err := s.dir.WriteSpare(path); err != nil {
+			s.cfg.Logger.Error("the keys could not be copied beside a copy of the store", "data", path, "err", err)
+		}
+	}
+}
+
+// OpenLog opens the store for the replicated logs of a node. If empty is set, it removes an existing one first.
+func (s *Store) OpenLog(empty bool) (*local.Store, error) {
+	c := local.Default(s.dir.Log())
+	c.Shards, c.MustExist, c.ReserveBytes, c.OpenFiles = s.KV.Shards(), !empty && s.dir.Started(), 0, 100
+	c.CacheBytes, c.Logger = 8<<20, s.cfg.Logger.With("part", "log")
+	if empty {
+		if err := os.RemoveAll(c.Dir); err != nil {
+			return nil, err
+		}
+	}
+	return local.Open(c)
+}

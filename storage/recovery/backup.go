@@ -1,0 +1,154 @@
+package recovery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/storage/backup"
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+)
+
+// Options are the options of a backup.
+type Options struct {
+	Folder     string // the first data folder
+	Keys       string // backup.KeysSealed, KeysNone or KeysClear
+	Passphrase string // for sealed keys
+	// NewPassphrase allows a passphrase that differs from that of the server's earlier backups in the same place.
+	NewPassphrase bool
+
+	Rate int64 // maximum number of bytes read per second; 0 means no limit
+	Log  *slog.Logger
+
+	Program string // version of the program, for the manifest
+	// References calls visit for every blob that a row in a view of an index shard refers to. name identifies the object
+	// to which the blob belongs.
+	References func(ctx context.Context, view kv.View, visit func(ref blobref.Ref, name string) error) error
+}
+
+// ErrOtherPassphrase means that an earlier backup, whose ID follows, was sealed by another passphrase.
+var ErrOtherPassphrase = errors.New("this is not the passphrase of the earlier backup")
+
+// mostMissing is the maximum number of objects without a body that a backup lists.
+const mostMissing = 1000
+
+// Backup copies a snapshot to a repository.
+func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options) (_ *backup.Manifest, err error) {
+	folder, err := datadir.ReadManifest(o.Folder)
+	if err != nil {
+		return nil, err
+	}
+	server, err := json.Marshal(folder)
+	if err != nil {
+		return nil, err
+	}
+	w, err := repo.Begin(ctx, backup.Options{
+		Created: s.Taken, Program: o.Program, Server: server, Source: folder.ID, Pace: Pace(o.Rate),
+	})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, w.Close()) }()
+	if o.Keys == backup.KeysSealed && !o.NewPassphrase {
+		// With a mistyped passphrase the backup would be of no use, and nobody would notice before a restore.
+		id, err := CheckPassphrase(ctx, repo, o.Passphrase, func(m *backup.Manifest) bool { return m.Source == folder.ID })
+		if errors.Is(err, backup.ErrPassphrase) {
+			return nil, fmt.Errorf("%w %s", ErrOtherPassphrase, id)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	if err := addKeys(w, o.Folder, o.Keys, o.Passphrase); err != nil {
+		return nil, err
+	}
+	files, err := os.ReadDir(s.Store)
+	if err != nil {
+		return nil, fmt.Errorf("snapshot: %w", err)
+	}
+	for _, f := range files {
+		if !f.Type().IsRegular() {
+			continue
+		}
+		if err := w.AddFile(f.Name(), filepath.Join(s.Store, f.Name()), checkFile); err != nil {
+			return nil, err
+		}
+	}
+	devices, closeAll, err := openDevices(s, folder.ID, o)
+	defer func() { err = errors.Join(err, closeAll()) }()
+	if err != nil {
+		return nil, err
+	}
+	if err := w.AddBodies(devices, s.Partitions); err != nil {
+		return nil, err
+	}
+	missing, err := missing(ctx, s.Store, devices, w, o)
+	if err != nil {
+		return nil, err
+	}
+	return w.Finish(missing)
+}
+
+// checkFile returns an error if a table of the store is damaged. A backup with a damaged table would be useless.
+func checkFile(ctx context.Context, path string) error {
+	if !strings.HasSuffix(path, ".sst") {
+		return nil // opening the copy verifies the store's logs and manifest
+	}
+	return local.CheckTable(ctx, path)
+}
+
+// missing returns the names of objects whose bodies are not in the backup. It opens the snapshot's store, which must have
+// been copied before.
+func missing(ctx context.Context, dir string, devices []blobpool.Device, w *backup.Writer, o Options) (names []string, err error) {
+	store, err := openStore(dir, o.Log)
+	if err != nil {
+		return nil, fmt.Errorf("the copy of the store does not open: %w", err)
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	more := 0
+	look := func(ref blobref.Ref, name string) error {
+		for _, d := range devices {
+			b, err := d.Open(ctx, ref)
+			if errors.Is(err, blob.ErrNotFound) {
+				continue
+			}
+			if err == nil {
+				err = b.Close()
+			}
+			if err == nil && w.Lost(ref.ID) == nil {
+				return nil
+			}
+		}
+		switch {
+		case len(names) > 0 && names[len(names)-1] == name:
+		case len(names) < mostMissing:
+			names = append(names, name)
+		default:
+			more++
+		}
+		return ctx.Err()
+	}
+	for shard := 1; shard < store.Shards(); shard++ {
+		view, err := store.View(ctx, kv.Shard(shard))
+		if err != nil {
+			return nil, err
+		}
+		if err := errors.Join(o.References(ctx, view, look), view.Close()); err != nil {
+			return nil, err
+		}
+	}
+	if more > 0 {
+		names = append(names, fmt.Sprintf("and %d more", more))
+	}
+	return names, nil
+}

@@ -1,0 +1,99 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/kv/replicated"
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// LeaveCluster makes the stopped member of a folder a single server. If it is interrupted, it must be repeated: the log is
+// set aside first, so that the server cannot start as a member any more.
+func LeaveCluster(ctx context.Context, folder string, log *slog.Logger) (err error) {
+	dir, err := datadir.OpenExisting(folder)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	if dir.Membership() == nil || !dir.Started() {
+		return fmt.Errorf("%s has not served as a member of a cluster", folder)
+	}
+	if dir.Membership().ComputeOnly {
+		return fmt.Errorf("%s is the folder of a compute-only member, which has no records; recover a member that has the store", folder)
+	}
+	state, err := openStore(dir.Store(), log)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, state.Close()) }()
+	if err := replayLog(ctx, dir, state, log); err != nil {
+		return err
+	}
+	m, err := repair.OpenManager(ctx, repair.ManagerConfig{
+		Store: state, Pool: blobpool.DefaultConfig(), Ring: ring.DefaultConfig(),
+		OpenDevice: func(context.Context, ring.Device) (blobpool.Device, error) { return nil, nil },
+	})
+	if err != nil {
+		return err
+	}
+	_, err = m.Change(ctx, func(b *ring.Builder) (err error) {
+		for _, d := range m.Ring().All() {
+			if d.Node != dir.ID() {
+				err = errors.Join(err, b.Remove(d.ID))
+			} else if d.State != ring.Active {
+				err = errors.Join(err, b.Activate(d.ID))
+			}
+		}
+		return err
+	})
+	if err = errors.Join(err, m.Close()); err != nil {
+		return err
+	}
+	if err := removeOthers(ctx, state, dir.ID()); err != nil {
+		return err
+	}
+	return dir.SetMembership(nil)
+}
+
+// removeOthers leaves all members but one in the roster as removed. So they are refused if that one founds a cluster again.
+func removeOthers(ctx context.Context, state *local.Store, self string) error {
+	if r, err := cluster.ReadRoster(ctx, state); err != nil || len(r.Members) == 0 {
+		return err
+	}
+	return cluster.ChangeRoster(ctx, state, func(r *cluster.Roster) error {
+		r.Invitations = nil
+		for i, m := range r.Members {
+			if r.Members[i].State = cluster.Removed; m.ID == self {
+				r.Members[i].State = cluster.Active
+			}
+		}
+		return nil
+	})
+}
+
+func replayLog(ctx context.Context, dir *datadir.Dir, state *local.Store, log *slog.Logger) error {
+	aside, done := dir.Log()+".replaying", dir.Log()+".replayed"
+	if err := datadir.Rename(dir.Log(), aside); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	if _, err := os.Stat(aside); errors.Is(err, os.ErrNotExist) {
+		return nil // it was replayed before, or is lost
+	}
+	entries, err := openStore(aside, log)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(replicated.Replay(ctx, state, entries), entries.Close(), os.RemoveAll(done)); err != nil {
+		return err
+	}
+	return errors.Join(datadir.Rename(aside, done), os.RemoveAll(done))
+}

@@ -1,0 +1,181 @@
+package recovery
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/aureole-cloud/aureole/storage/backup"
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// Reasons to refuse a restore before anything is written.
+var (
+	// ErrNoKeys means that the backup contains no keys and none were given.
+	ErrNoKeys = errors.New("the backup holds no keys")
+	// ErrNoPassphrase means that the keys are sealed and no passphrase was given.
+	ErrNoPassphrase = errors.New("a passphrase seals the keys of the backup, and none was given")
+	// ErrOtherKey means that the given node key belongs to another server.
+	ErrOtherKey = errors.New("this node.key is not the one of the server that was backed up")
+	// ErrIncomplete means that the backup lacks the bodies of some objects.
+	ErrIncomplete = errors.New("the backup is incomplete")
+)
+
+// RestoreOptions are the options of a restore.
+type RestoreOptions struct {
+	Data       []string // missing or empty folders; each becomes a device, and the first also gets the store
+	Passphrase string   // for sealed keys
+	NodeKey    []byte   // content of node.key, for a backup without keys
+	NoKeys     bool     // do not restore keys; a server can start only after node.key has been added
+	Incomplete bool     // restore even if bodies of objects are missing
+	Log        *slog.Logger
+}
+
+// Restore restores a backup to new data folders.
+func Restore(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o RestoreOptions) (err error) {
+	if !m.Complete() && !o.Incomplete {
+		return fmt.Errorf("%w: it has no body for %s; --incomplete restores the rest", ErrIncomplete, strings.Join(m.Missing[:min(len(m.Missing), 5)], ", "))
+	}
+	var folder datadir.Manifest
+	if err := json.Unmarshal(m.Server, &folder); err != nil || folder.ID == "" {
+		return fmt.Errorf("%w: %s: it does not name its server", backup.ErrDamaged, m.ID())
+	}
+	keys, err := restoreKeys(ctx, repo, m, &o)
+	if err != nil {
+		return err
+	}
+	r, err := datadir.BeginRestore(o.Data, m.ID())
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, r.Close()) }()
+	store := filepath.Join(o.Data[0], "store")
+	if err := repo.RestoreFiles(ctx, m, store); err != nil {
+		return err
+	}
+	if err := restoreDevices(ctx, repo, m, folder.ID, store, &o); err != nil {
+		return err
+	}
+	if err := writeKeys(o.Data[0], keys); err != nil {
+		return err
+	}
+	return r.Finish(folder)
+}
+
+// restoreKeys returns the keys. It is called before anything is written.
+func restoreKeys(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o *RestoreOptions) (map[string][]byte, error) {
+	if o.NoKeys {
+		return nil, nil
+	}
+	keys := make(map[string][]byte)
+	if m.Keys.Method == backup.KeysSealed && o.NodeKey == nil && o.Passphrase == "" {
+		return nil, ErrNoPassphrase
+	}
+	if m.Keys.Method != backup.KeysNone && o.NodeKey == nil {
+		data, err := repo.Content(ctx, m.Keys.Pieces)
+		if err == nil && m.Keys.Method == backup.KeysSealed {
+			data, err = backup.Unseal(o.Passphrase, data)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal(data, &keys); err != nil {
+			return nil, fmt.Errorf("%w: keys of %s: %w", backup.ErrDamaged, m.ID(), err)
+		}
+	} else if o.NodeKey == nil {
+		return nil, ErrNoKeys
+	} else {
+		keys[nodeKey] = o.NodeKey
+	}
+	if checkOf(keys[nodeKey]) != m.Keys.Check {
+		return nil, ErrOtherKey
+	}
+	return keys, nil
+}
+
+// restoreDevices makes a device in each folder, replaces the ring's devices with them, and writes the blobs.
+func restoreDevices(ctx context.Context, repo *backup.Repository, m *backup.Manifest, region, dir string, o *RestoreOptions) (err error) {
+	store, err := openStore(dir, o.Log)
+	if err != nil {
+		return fmt.Errorf("the restored store does not open: %w", err)
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	if err := removeOthers(ctx, store, region); err != nil {
+		return err
+	}
+	var ids []blobref.DeviceID // ids of the new devices; the old ones belong to another machine
+	manager, err := repair.OpenManager(ctx, repair.ManagerConfig{
+		Store: store, Pool: blobpool.DefaultConfig(), Logger: slog.New(slog.DiscardHandler), Ring: ring.DefaultConfig(),
+		OpenDevice: func(ctx context.Context, d ring.Device) (blobpool.Device, error) {
+			if !slices.Contains(ids, d.ID) {
+				return nil, nil
+			}
+			if err := datadir.ClaimDevice(d.Hint, datadir.Device{Region: region, ID: uint16(d.ID)}, true); err != nil {
+				return nil, err
+			}
+			return blobpool.OpenLocal(ctx, blob.Options{Dir: datadir.DeviceDir(d.Hint), Device: d.ID, Logger: o.Log})
+		},
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, manager.Close()) }()
+	if ids, err = replaceDevices(ctx, manager, region, o.Data); err != nil {
+		return err
+	}
+	for _, id := range ids {
+		if err := manager.Reopen(ctx, id); err != nil {
+			return err
+		}
+	}
+	pool := manager.Pool()
+	return repo.RestoreBodies(ctx, m, func(ctx context.Context, b *backup.Blob) error {
+		w, err := pool.CreateAs(ctx, b.Ref, b.Owner)
+		if err != nil {
+			return err
+		}
+		defer w.Abort()
+		for _, part := range b.Body {
+			if _, err := w.Write(part); err != nil {
+				return err
+			}
+		}
+		return w.Commit(ctx)
+	})
+}
+
+// replaceDevices adds a device for each folder to the ring and removes the old devices, in one step.
+func replaceDevices(ctx context.Context, m *repair.Manager, node string, data []string) (ids []blobref.DeviceID, err error) {
+	_, err = m.Change(ctx, func(b *ring.Builder) error {
+		ids = nil // the function may be called several times
+		old := b.Devices()
+		for i, path := range data {
+			d := ring.Device{Node: node, Name: filepath.Base(path), Hint: path, Weight: datadir.SizeGiB(path)}
+			if len(old) == len(data) && old[i].Node == node {
+				d.Zone = old[i].Zone
+			}
+			id, err := b.Add(d)
+			if err != nil {
+				return err
+			}
+			ids = append(ids, id)
+		}
+		for _, d := range old {
+			if err := b.Remove(d.ID); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	return ids, err
+}

@@ -1,0 +1,289 @@
+package recovery
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/blobpool"
+	"github.com/aureole-cloud/aureole/storage/blobpool/remote"
+	"github.com/aureole-cloud/aureole/storage/blobref"
+	"github.com/aureole-cloud/aureole/storage/cluster"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/repair"
+	"github.com/aureole-cloud/aureole/storage/ring"
+)
+
+// Snapshot is the state of the server at one moment. It consists of folders on the server's machine, and on the other
+// members of its cluster.
+type Snapshot struct {
+	Taken      time.Time        `json:"taken"`
+	Store      string           `json:"store"` // folder with the files of the store
+	Devices    []SnapshotDevice `json:"devices"`
+	Partitions int              `json:"partitions"`     // number of partitions of the ring
+	Down       []string         `json:"down,omitempty"` // devices without a snapshot, and why
+}
+
+// SnapshotDevice is the snapshot of a device.
+type SnapshotDevice struct {
+	ID   uint16 `json:"id"`
+	Path string `json:"path"`
+
+	// For a device of another member, instead of Path.
+	Member  string `json:"member,omitempty"`
+	Address string `json:"address,omitempty"`
+	Number  uint64 `json:"number,omitempty"`
+}
+
+// maxSnapshots is the number of snapshots that may exist at a time. Each keeps the data that was deleted since it was taken.
+const maxSnapshots = 4
+
+// ErrTooManySnapshots means that a snapshot must be released before another is taken.
+var ErrTooManySnapshots = errors.New("too many snapshots are being read already")
+
+// Snapshotter takes snapshots of a running server. It must not be copied after its first use.
+type Snapshotter struct {
+	Store *cluster.Store
+	Pool  *blobpool.Pool
+	Dir   string // for the store's part of the snapshots, on the same file system as the store
+
+	inUse atomic.Int32
+}
+
+// Take takes a snapshot, which exists until release is called.
+func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err error) {
+	if t.inUse.Add(1) > maxSnapshots {
+		t.inUse.Add(-1)
+		return s, nil, fmt.Errorf("%w: the limit is %d", ErrTooManySnapshots, maxSnapshots)
+	}
+	s, remove, err := take(ctx, t.Store, t.Pool, t.Dir)
+	if err != nil {
+		t.inUse.Add(-1)
+		return s, nil, err
+	}
+	return s, func() { remove(); t.inUse.Add(-1) }, nil
+}
+
+// take takes a snapshot of a store and of the devices in its ring. Every blob that a record in the store refers to is in
+// the snapshot. It exists until release is called. The store's part is made in folder, which must be on the same file
+// system as the store.
+func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, folder string) (s Snapshot, release func(), err error) {
+	var random [4]byte
+	rand.Read(random[:]) // never fails
+	name := time.Now().UTC().Format("20060102T150405Z-") + hex.EncodeToString(random[:])
+	s = Snapshot{Store: filepath.Join(folder, name), Partitions: pool.Ring().Partitions()}
+	far := make(map[blobref.DeviceID]*remote.Hold)
+	remove := func() {
+		for _, h := range far {
+			h.Close()
+		}
+		_ = os.RemoveAll(s.Store) // the next start removes what remains
+		for _, d := range s.Devices {
+			_ = os.RemoveAll(d.Path)
+		}
+	}
+	defer func() {
+		if err != nil {
+			remove()
+		}
+	}()
+	if err := os.MkdirAll(folder, 0o700); err != nil {
+		return s, nil, fmt.Errorf("snapshot: %w", err)
+	}
+	// Between here and the release, no blob is removed from a device. So the snapshots of the store and of the devices
+	// match.
+	holds := make(map[blobref.DeviceID]*blob.Hold)
+	for _, id := range pool.Attached() {
+		dev, done, ok := pool.Acquire(id)
+		if !ok {
+			continue
+		}
+		defer done()
+		if other, ok := dev.(*remote.Device); ok {
+			if h, err := other.Hold(ctx); err == nil {
+				far[id] = h
+			} else {
+				s.Down = append(s.Down, err.Error())
+			}
+			continue
+		}
+		h, err := dev.(blobpool.Local).Hold()
+		if err != nil {
+			s.Down = append(s.Down, err.Error())
+			continue
+		}
+		defer h.Release()
+		holds[id] = h
+	}
+	if err := ctx.Err(); err != nil {
+		return s, nil, err
+	}
+	s.Taken = time.Now().UTC()
+	if err := checkpoint(ctx, store, s.Store); err != nil {
+		return s, nil, fmt.Errorf("snapshot: %w", err)
+	}
+	roster, err := cluster.ReadRoster(ctx, store.Store)
+	if err != nil {
+		return s, nil, err
+	}
+	var others []SnapshotDevice
+	for _, d := range pool.Ring().All() {
+		if h, m := far[d.ID], roster.Find(d.Node); h != nil && m != nil {
+			if number, err := h.Snapshot(); err == nil {
+				others = append(others, SnapshotDevice{ID: uint16(d.ID), Member: m.ID, Address: m.Address, Number: number})
+			} else {
+				s.Down = append(s.Down, err.Error())
+			}
+			continue
+		}
+		h := holds[d.ID]
+		if h == nil {
+			s.Down = append(s.Down, fmt.Sprintf("device %d at %s is down", d.ID, d.Hint))
+			continue
+		}
+		path, err := h.Snapshot(name)
+		if err != nil {
+			s.Down = append(s.Down, err.Error())
+			continue
+		}
+		s.Devices = append(s.Devices, SnapshotDevice{ID: uint16(d.ID), Path: path})
+	}
+	s.Devices = append(s.Devices, others...) // last, because a backup reads the first copy
+	return s, remove, nil
+}
+
+func checkpoint(ctx context.Context, store *cluster.Store, dir string) error {
+	if store.Alone() {
+		return store.Checkpoint(dir)
+	}
+	return store.Engine().Pause(ctx, func() error { return errors.Join(os.RemoveAll(dir), store.Checkpoint(dir)) })
+}
+
+// openDevices opens the devices of a snapshot. It calls other members in the name of the server of o.Folder, whose id is self.
+// The caller must call closeAll, also after an error.
+func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device, closeAll func() error, err error) {
+	var node *peer.Node
+	closeAll = func() (err error) {
+		for _, d := range devices {
+			err = errors.Join(err, d.Close())
+		}
+		if node != nil {
+			node.Close()
+		}
+		return err
+	}
+	addresses := make(map[string]string)
+	for _, d := range s.Devices {
+		if d.Member == "" {
+			dev, err := blob.OpenSnapshot(blob.Options{Dir: d.Path, Device: blobref.DeviceID(d.ID), Logger: o.Log})
+			if err != nil {
+				return devices, closeAll, err
+			}
+			devices = append(devices, blobpool.Local{Device: dev})
+			continue
+		}
+		if node == nil {
+			secret, err := datadir.ReadNodeKey(o.Folder)
+			if err == nil {
+				node, err = peer.New(peer.Config{ID: self, Secret: secret, Timeout: 30 * time.Second})
+			}
+			if err != nil {
+				return devices, closeAll, err
+			}
+		}
+		addresses[d.Member] = d.Address
+		node.SetMembers(addresses, nil)
+		devices = append(devices, remote.OpenSnapshot(node, d.Member, blobref.DeviceID(d.ID), d.Number))
+	}
+	return devices, closeAll, nil
+}
+
+// TakeStopped takes a snapshot of a stopped server. folder is its first data folder; the store knows the others. It
+// returns datadir.ErrInUse if the server is running.
+func TakeStopped(ctx context.Context, folder string, log *slog.Logger) (s Snapshot, release func() error, err error) {
+	if _, err := datadir.ReadManifest(folder); err != nil { // before datadir.Open, which would make a folder if the name is mistyped
+		return s, nil, err
+	}
+	var opened []func() error
+	closeAll := func() error {
+		var errs []error
+		for i := len(opened) - 1; i >= 0; i-- {
+			errs = append(errs, opened[i]())
+		}
+		return errors.Join(errs...)
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, closeAll())
+		}
+	}()
+	dir, err := datadir.Open(folder)
+	if err != nil {
+		return s, nil, err
+	}
+	opened = append(opened, dir.Close)
+	if dir.Membership() != nil {
+		return s, nil, fmt.Errorf("%w and may be behind the others; back up one that runs", datadir.ErrMember)
+	}
+	if !slices.Contains(datadir.NewestCopies(dir), dir.Store()) {
+		return s, nil, errors.New("the store has three copies, and this one may be outdated; back it up while the server runs")
+	}
+	if err := datadir.CheckOwner(folder); err != nil {
+		return s, nil, err
+	}
+	if err := os.RemoveAll(dir.Snapshots()); err != nil {
+		return s, nil, err
+	}
+	store, err := openStore(dir.Store(), log)
+	if err != nil {
+		return s, nil, err
+	}
+	opened = append(opened, store.Close)
+	own, err := datadir.ReadDevice(folder)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return s, nil, err
+	}
+	m, err := repair.OpenManager(ctx, repair.ManagerConfig{
+		Store: store, Pool: blobpool.DefaultConfig(), Logger: log, Ring: ring.DefaultConfig(),
+		OpenDevice: func(ctx context.Context, d ring.Device) (blobpool.Device, error) {
+			if uint16(d.ID) == own.ID {
+				d.Hint = folder // the folder may have moved since the last start
+			}
+			if err := datadir.ClaimDevice(d.Hint, datadir.Device{Region: dir.ID(), ID: uint16(d.ID)}, false); err != nil {
+				return nil, err
+			}
+			return blobpool.OpenLocal(ctx, blob.Options{Dir: datadir.DeviceDir(d.Hint), Device: d.ID, Logger: log})
+		},
+	})
+	if err != nil {
+		return s, nil, err
+	}
+	opened = append(opened, m.Close)
+	s, done, err := take(ctx, cluster.NewStore(store), m.Pool(), dir.Snapshots())
+	if err != nil {
+		return s, nil, err
+	}
+	opened = append(opened, func() error { done(); return nil })
+	return s, closeAll, nil
+}
+
+// openStore opens a store for a short time, with a small cache.
+func openStore(dir string, log *slog.Logger) (*local.Store, error) {
+	c := local.Default(dir)
+	c.Shards = 0 // the store exists and knows the number
+	c.CacheBytes = 32 << 20
+	c.Logger = log
+	return local.Open(c)
+}
