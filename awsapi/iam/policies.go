@@ -10,7 +10,7 @@ import (
 )
 
 func (s *server) putUserPolicy(ctx context.Context, c *call, in *model.PutUserPolicyRequest) (*done, error) {
-	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.inlineQuota())
+	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.on.Kind.InlineQuota())
 }
 
 func (s *server) getUserPolicy(ctx context.Context, c *call, in *model.GetUserPolicyRequest) (*model.GetUserPolicyResponse, error) {
@@ -31,7 +31,7 @@ func (s *server) detachUserPolicy(ctx context.Context, c *call, in *model.Detach
 }
 
 func (s *server) putGroupPolicy(ctx context.Context, c *call, in *model.PutGroupPolicyRequest) (*done, error) {
-	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.inlineQuota())
+	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.on.Kind.InlineQuota())
 }
 
 func (s *server) getGroupPolicy(ctx context.Context, c *call, in *model.GetGroupPolicyRequest) (*model.GetGroupPolicyResponse, error) {
@@ -52,7 +52,7 @@ func (s *server) detachGroupPolicy(ctx context.Context, c *call, in *model.Detac
 }
 
 func (s *server) putRolePolicy(ctx context.Context, c *call, in *model.PutRolePolicyRequest) (*done, error) {
-	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.inlineQuota())
+	return nil, s.iam.PutPolicyWithin(ctx, c.on, *in.PolicyName, []byte(*in.PolicyDocument), c.on.Kind.InlineQuota())
 }
 
 func (s *server) getRolePolicy(ctx context.Context, c *call, in *model.GetRolePolicyRequest) (*model.GetRolePolicyResponse, error) {
@@ -101,14 +101,6 @@ func encodeAttached(arn string) model.AttachedPolicy {
 // encodeDocument returns a document as clients decode it: by RFC 3986, where a plus sign is no space.
 func encodeDocument(document string) *string {
 	return new(strings.ReplaceAll(url.QueryEscape(document), "+", "%20"))
-}
-
-// inlineQuota returns how large the inline policies of the entity may be together.
-func (c *call) inlineQuota() int {
-	if c.Operator {
-		return iam.MaxPolicyBytes
-	}
-	return c.on.Kind.InlineQuota()
 }
 
 func (s *server) putUserPermissionsBoundary(ctx context.Context, c *call, in *model.PutUserPermissionsBoundaryRequest) (*done, error) {

@@ -17,4 +17,3 @@ func ZoneID(region string, i int) string {
 	}
 	return b.String() + "-az" + string(rune('1'+i))
 }
-

@@ -148,7 +148,7 @@ func TestOperationsRefused(t *testing.T) {
 	// Ward is of the owner's account, and nothing lets it do anything.
 	const wardAccess, wardSecret = "AKIAWARD000000000001", "ward/secret+key0123456789abcdefABCDEF000"
 	account := between(query(t, s, "sts", "Action=GetCallerIdentity&Version=2011-06-15").Body, "<Account>", "</Account>")
-	must[string](t)(s.CLI("admin", "user", "create", "ward", "--account", account, "--access-key", wardAccess, "--secret-key", wardSecret))
+	must[string](t)(s.CreateUser(account, "ward", wardAccess, wardSecret))
 	ward := goClient(t, s, func(o *s3.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(wardAccess, wardSecret, "")
 	})

@@ -115,7 +115,7 @@ func TestDirectAPIs(t *testing.T) {
 	const secret = "secretsecretsecretsecret0"
 	open := must(d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1)}))(t)
 	must(c.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000", "--secret-key", secret))(t)
-	must(c.CLI("admin", "user", "create", "nobody", "--access-key", "AKIANOBODY0000000", "--secret-key", secret, "--account", *open.OwnerId))(t)
+	must(c.CreateUser(*open.OwnerId, "nobody", "AKIANOBODY0000000", secret))(t)
 	eve, nobody := directOf(c.Server, "AKIAEVE0000000000", secret), directOf(c.Server, "AKIANOBODY0000000", secret)
 	wrong := blockOf(open.SnapshotId, 0, 1)
 	wrong.Checksum = checksum(nil)

@@ -43,8 +43,8 @@ func newFixture(t *testing.T) *fixture {
 	f := &fixture{t: t, s: s, names: map[string]string{}}
 	f.owner = &wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region, Service: "ec2"}
 	f.names["account"] = accountOf(t, f.owner, s)
-	f.eve = f.user("eve")
-	f.nobody = f.user("nobody", "--account", f.names["account"])
+	f.eve = f.user("eve", "")
+	f.nobody = f.user("nobody", f.names["account"])
 	f.image()
 	f.object()
 	f.mine()
@@ -78,12 +78,17 @@ func accountOf(t *testing.T, who *wire.Signer, s *harness.Server) string {
 }
 
 // user makes a user with keys.
-func (f *fixture) user(name string, args ...string) *wire.Signer {
+func (f *fixture) user(name, account string) *wire.Signer {
 	f.t.Helper()
 	access, secret := "AKIA"+strings.ToUpper(name)+"0000000000", name+"secretsecretsecretsecret0"
-	args = append([]string{"admin", "user", "create", name, "--access-key", access, "--secret-key", secret}, args...)
-	if out, err := f.s.CLI(args...); err != nil {
-		f.t.Fatal(err, out)
+	var err error
+	if account == "" { // the root of a new account
+		_, err = f.s.CLI("admin", "user", "create", name, "--access-key", access, "--secret-key", secret)
+	} else {
+		_, err = f.s.CreateUser(account, name, access, secret)
+	}
+	if err != nil {
+		f.t.Fatal(err)
 	}
 	return &wire.Signer{Access: access, Secret: secret, Region: f.s.Region, Service: "ec2"}
 }

@@ -22,7 +22,7 @@ func TestIsolation(t *testing.T) {
 	victim.disks()
 	victim.storedImage()
 	victim.recycleBin()
-	f := &fixture{t: t, s: victim.s, eve: victim.eve, owner: victim.user("mallory"), names: maps.Clone(victim.names)}
+	f := &fixture{t: t, s: victim.s, eve: victim.eve, owner: victim.user("mallory", ""), names: maps.Clone(victim.names)}
 	f.names["account"] = accountOf(t, f.owner, f.s)
 	f.names["image"] = importEmpty(t, f.s, "--name", "public", "--public")
 	images, _ := f.ask(t, victim.owner, "Action=DescribeImages&Filter.1.Name=is-public&Filter.1.Value.1=true")

@@ -2,8 +2,6 @@ package ec2api
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -15,13 +13,9 @@ import (
 // policy gives the user without permissions one policy, in place of the one before.
 func (f *fixture) policy(t *testing.T, statements ...string) {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "policy.json")
 	text := `{"Version": "2012-10-17", "Statement": [` + f.fill2(strings.Join(statements, ", ")) + `]}`
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if out, err := f.s.CLI("admin", "user", "policy", "put", "nobody", "test", file, "--account", f.names["account"]); err != nil {
-		t.Fatal(err, out, text)
+	if _, err := f.s.IAM("PutUserPolicy", "UserName", "nobody", "PolicyName", "test", "PolicyDocument", text); err != nil {
+		t.Fatal(err, text)
 	}
 }
 

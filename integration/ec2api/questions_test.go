@@ -51,7 +51,7 @@ func TestQuestions(t *testing.T) {
 	f := &fixture{t: t, s: start(t), names: map[string]string{}}
 	f.owner = caller{t, f.s}.signer("us-east-1", "ec2")
 	f.names["account"] = accountOf(t, f.owner, f.s)
-	f.nobody = f.user("nobody", "--account", f.names["account"])
+	f.nobody = f.user("nobody", f.names["account"])
 	source, err := os.ReadFile("../../ec2api/model/zz_generated_queries.go")
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 	f := &fixture{t: t, s: s, names: map[string]string{}}
 	f.owner = &wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region, Service: "ec2"}
 	f.names["account"] = accountOf(t, f.owner, s)
-	f.nobody = f.user("nobody", "--account", f.names["account"])
+	f.nobody = f.user("nobody", f.names["account"])
 	f.defaults(root(s), "")
 
 	_, a := f.ask(t, f.nobody, f.fill(t, "Action=DeleteVpc&VpcId={vpcdefault}"))

@@ -5,7 +5,6 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"encoding/pem"
-	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
@@ -79,13 +78,7 @@ func (c *script) makeCertificates() {
 
 // TestAdminCommands mixes the operator's commands with calls of the protocol.
 func TestAdminCommands(t *testing.T) {
-	c := newScript(t)
-	c.makeCertificates()
-	c.run("root CreateGroup GroupName=many")
-	for i := range 101 { // more than a page
-		c.run(fmt.Sprintf("root CreateUser UserName=u%03d\nroot AddUserToGroup GroupName=many UserName=u%03[1]d", i))
-	}
-	c.runFile("admin.txt")
+	newScript(t).runFile("admin.txt")
 }
 
 // checkPages compares a whole list with its pages of one member each.

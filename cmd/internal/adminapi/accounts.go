@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -18,17 +19,41 @@ type Account struct {
 	Closed bool   `json:"closed"`
 
 	CanonicalID string `json:"canonicalId,omitempty"`
-	Root        *User  `json:"root,omitempty"` // nil if it was deleted
+	Root        *Root  `json:"root,omitempty"` // nil if it was deleted
+}
+
+// NewAccount describes an account and its root. Empty ids and keys are generated.
+type NewAccount struct {
+	Name            string `json:"name"` // of the root
+	AccountID       string `json:"account,omitempty"`
+	AccessKeyID     string `json:"accessKey,omitempty"`
+	SecretAccessKey string `json:"secretKey,omitempty"`
+	DisplayName     string `json:"displayName,omitempty"`
+	Email           string `json:"email,omitempty"`
+}
+
+// Root is the root of an account. AccessKeyID and SecretAccessKey are set only in the response to its creation.
+type Root struct {
+	Name            string    `json:"name"`
+	ID              string    `json:"id"`
+	ARN             string    `json:"arn"`
+	AccountID       string    `json:"account"`
+	CanonicalID     string    `json:"canonicalId,omitempty"`
+	DisplayName     string    `json:"displayName,omitempty"` // of the account
+	Created         time.Time `json:"created"`
+	AccessKeyIDs    []string  `json:"accessKeys,omitempty"`
+	AccessKeyID     string    `json:"accessKey,omitempty"`
+	SecretAccessKey string    `json:"secretKey,omitempty"`
 }
 
 func (h *handler) createAccount(r *http.Request) (any, error) {
 	ctx := r.Context()
-	var n NewUser
+	var n NewAccount
 	if err := readJSON(r, &n); err != nil {
 		return nil, err
 	}
 	if _, err := h.IAM.Account(ctx, n.AccountID); err == nil {
-		return nil, errs.New(errs.Exists, "", "The account %s already exists.", n.AccountID)
+		return nil, errs.New(errs.Exists, "", "The account %s already exists; aws iam create-user adds a user to it.", n.AccountID)
 	}
 	u, key, err := h.IAM.CreateUser(ctx, n.Name, iam.CreateUserOptions{
 		AccountID: n.AccountID, AccessKeyID: n.AccessKeyID, Secret: iam.NewSecret(n.SecretAccessKey),
@@ -39,8 +64,8 @@ func (h *handler) createAccount(r *http.Request) (any, error) {
 	return made, err
 }
 
-func accountRoot(u iam.User) User {
-	return User{
+func accountRoot(u iam.User) Root {
+	return Root{
 		Name: u.Name, ID: u.ID, ARN: u.ARN, AccountID: u.Account.ID, CanonicalID: u.Account.CanonicalID,
 		DisplayName: u.Account.DisplayName, Created: u.Created.UTC(), AccessKeyIDs: u.AccessKeys,
 	}
@@ -82,13 +107,22 @@ func (h *handler) setAccountClosed(r *http.Request) (any, error) {
 }
 
 // CreateAccount creates an account, its root and an access key.
-func (c *Client) CreateAccount(ctx context.Context, root NewUser) (u User, err error) {
+func (c *Client) CreateAccount(ctx context.Context, root NewAccount) (u Root, err error) {
 	return u, c.call(ctx, http.MethodPost, "accounts", root, &u)
 }
 
 // ListAccounts returns all accounts.
 func (c *Client) ListAccounts(ctx context.Context) (all []Account, err error) {
 	return all, c.call(ctx, http.MethodGet, "accounts", nil, &all)
+}
+
+// DeleteRoot deletes the root of an account with its access keys. If account is empty, the root's name must be unique.
+func (c *Client) DeleteRoot(ctx context.Context, account, name string) error {
+	root, err := c.rootNamed(ctx, account, name)
+	if err != nil {
+		return err
+	}
+	return c.call(ctx, http.MethodDelete, "accounts/"+root.AccountID+"/root", nil, nil)
 }
 
 // SetAccountClosed closes an account or opens it again.

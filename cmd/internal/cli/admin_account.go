@@ -15,7 +15,7 @@ func (p *program) adminAccount() *cobra.Command {
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
-	var root adminapi.NewUser
+	var root adminapi.NewAccount
 	create := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an account and print the access key of its root, the secret for the only time",

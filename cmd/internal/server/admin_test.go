@@ -113,7 +113,7 @@ func TestAdminCallsReachTheServices(t *testing.T) {
 		t.Errorf("Ring = %+v, %v; want the devices 1 and 3", ring, err)
 	}
 
-	root, err := c.CreateAccount(ctx, adminapi.NewUser{Name: "ann", AccessKeyID: "AKIDANN", SecretAccessKey: "ann-secret"})
+	root, err := c.CreateAccount(ctx, adminapi.NewAccount{Name: "ann", AccessKeyID: "AKIDANN", SecretAccessKey: "ann-secret"})
 	if err != nil || root.Name != "ann" || root.SecretAccessKey != "ann-secret" {
 		t.Errorf("CreateAccount = %+v, %v; want ann with her secret", root, err)
 	}

@@ -47,8 +47,9 @@ def test_lookup():
     fails("InvalidMaxResultsException", a.cloudtrail.lookup_events, MaxResults=51)
     fails("InvalidTimeRangeException", a.cloudtrail.lookup_events, StartTime=2, EndTime=1)
     fails("InvalidLookupAttributesException", a.cloudtrail.lookup_events, LookupAttributes=[dict(AttributeKey="EventId", AttributeValue="x")] * 2)
-    made = admin("user", "create", "bob", "--account", b.id, "--access-key", "key-of-bob", "--secret-key", "secret-of-bob")
-    admin("user", "list")
+    b.iam.create_user(UserName="bob")
+    made = admin("user", "key", "create", "bob", "--account", b.id, "--access-key", "key-of-bob", "--secret-key", "secret-of-bob")
+    admin("account", "list")
     assert [r["eventName"] for r in lookup(b, "EventSource", "iam.amazonaws.com")] == ["CreateAccessKey", "CreateUser"]
     assert made["secretKey"] not in files()
     b.iam.meta.events.register("before-call", lambda params, **_: params["body"].update(AccessKeyId="chosen-key", SecretAccessKey="chosen-secret"))
