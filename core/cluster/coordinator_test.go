@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	membership "github.com/aureole-cloud/aureole/storage/cluster"
+)
+
+func TestMonitorStartsAPassWhenReplicasMayBeMissing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		roster := &membership.Roster{Members: []membership.Member{
+			{ID: "a", State: membership.Active}, {ID: "b", State: membership.Active},
+		}}
+		reports, passes := map[string]report{"a": {Started: 1}, "b": {Started: 1}}, 0
+		m := replicaMonitor{self: "a", wake: func() { passes++ }, woken: time.Now()}
+		m.reports = func(_ context.Context, nodes []membership.Member) map[string]report {
+			if len(nodes) == 0 {
+				return nil
+			}
+			return maps.Clone(reports)
+		}
+		for _, step := range []struct {
+			event   string
+			change  func()
+			passes  int
+			current bool
+		}{
+			{"the first poll", func() {}, 1, false},
+			{"no change", func() {}, 1, true},
+			{"a restart", func() { reports["b"] = report{Started: 2} }, 2, false},
+			{"a failed repair just after a pass", func() { reports["b"] = report{Started: 2, RepairErrors: 1} }, 2, false},
+			{"the pause between passes", func() { time.Sleep(2 * repairPause) }, 3, true},
+			{"the loss of a node", func() { delete(reports, "b") }, 4, false},
+			{"a failed repair while a node is unreachable", func() {
+				reports["a"] = report{Started: 1, RepairErrors: 1}
+				time.Sleep(2 * repairPause)
+			}, 4, false},
+		} {
+			step.change()
+			if current := m.poll(t.Context(), roster); passes != step.passes || current != step.current {
+				t.Fatalf("after %s: %d passes, counts current: %t; want %d, %t", step.event, passes, current, step.passes, step.current)
+			}
+		}
+	})
+}

@@ -1,0 +1,100 @@
+package datadir_test
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+)
+
+// storage is the open storage of a server.
+type storage struct {
+	store   *datadir.Store
+	devices *datadir.Devices
+	close   func()
+}
+
+// startOn opens the store and the devices of the data directories in the order of a real start.
+func startOn(t *testing.T, paths ...string) (_ *storage, err error) {
+	ctx, log := t.Context(), slog.New(slog.DiscardHandler)
+	var opened []io.Closer
+	s := &storage{close: sync.OnceFunc(func() {
+		for _, c := range slices.Backward(opened) {
+			testutil.Must(t, c.Close())
+		}
+	})}
+	t.Cleanup(s.close)
+	defer func() {
+		if err != nil {
+			s.close()
+		}
+	}()
+	dir := testutil.MustGet(datadir.Open(datadir.Home(paths)))(t)
+	opened = append(opened, dir)
+	testutil.MustGet(dir.NodeKey())(t)
+	if s.store, err = datadir.OpenStore(ctx, dir, datadir.StoreConfig{Engine: local.Default(""), DataDirs: paths, Logger: log}); err != nil {
+		return nil, err
+	}
+	opened = append(opened, s.store)
+	if s.devices, err = datadir.OpenDevices(ctx, dir, datadir.DevicesConfig{Store: s.store.KV, DataDirs: paths, Logger: log}); err != nil {
+		return nil, err
+	}
+	opened = append(opened, s.devices)
+	if err := s.devices.ApplyConfig(ctx); err != nil {
+		return nil, err
+	}
+	return s, s.store.RecordStart(ctx)
+}
+
+func TestEmptyDirectoryIsNotTakenForItsDevice(t *testing.T) {
+	first, second := t.TempDir(), t.TempDir()
+	testutil.MustGet(startOn(t, first, second))(t).close()
+	moved := filepath.Join(t.TempDir(), "moved")
+	testutil.Must(t, os.Rename(second, moved))
+	if _, err := startOn(t, first, second); !errors.Is(err, datadir.ErrDeviceMissing) {
+		t.Fatalf("a start without the second of two devices returned %v, want ErrDeviceMissing", err)
+	}
+	s := testutil.MustGet(startOn(t, first, moved))(t)
+	if all := s.devices.Manager.Ring().All(); len(all) != 2 || all[1].Hint != moved || s.devices.Err() != nil {
+		t.Errorf("after a start with the moved directory the devices are %+v (%v), want the second at %s", all, s.devices.Err(), moved)
+	}
+}
+
+func TestServerStartsWithoutTheFirstOfThreeDirectories(t *testing.T) {
+	paths := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	testutil.MustGet(startOn(t, paths...))(t).close()
+	testutil.Must(t, os.RemoveAll(paths[0]))
+	s := testutil.MustGet(startOn(t, paths...))(t)
+	if got := s.devices.Warnings(); s.devices.Err() != nil || len(got) != 1 || !strings.Contains(got[0], paths[0]) {
+		t.Errorf("the devices report %v and warn %q, want only a warning about %s", s.devices.Err(), got, paths[0])
+	}
+	if len(s.store.Warnings()) == 0 {
+		t.Error("the store does not warn about its missing replica")
+	}
+}
+
+func TestOnlyAnEmptyDirectoryBecomesADevice(t *testing.T) {
+	own, foreign := t.TempDir(), t.TempDir()
+	testutil.MustGet(startOn(t, foreign))(t).close()
+	s := testutil.MustGet(startOn(t, own))(t)
+	for path, want := range map[string]error{
+		"relative": datadir.ErrUnusable, filepath.Join(own, "absent"): datadir.ErrUnusable,
+		own: datadir.ErrDeviceExists, foreign: datadir.ErrDeviceExists, t.TempDir(): nil,
+	} {
+		if _, err := s.devices.Add(t.Context(), path, "", 0); !errors.Is(err, want) {
+			t.Errorf("Add(%s) returned %v, want %v", path, err, want)
+		}
+	}
+	if n := len(s.devices.Manager.Ring().All()); n != 2 {
+		t.Errorf("the ring has %d devices, want 2", n)
+	}
+}
