@@ -100,20 +100,18 @@ func iamMessage(response []byte) string {
 // errNoRoot means that a name or an access key belongs to no root.
 var errNoRoot = errors.New("aws iam manages all other users")
 
-// findRoot returns the only root that matches. what describes the match for an error.
+// findRoot returns the root that matches; no two roots have the same name. what describes the match for an error.
 func (c *Client) findRoot(ctx context.Context, what string, match func(*Root) bool) (*Root, error) {
 	accounts, err := c.ListAccounts(ctx)
 	if err != nil {
 		return nil, err
 	}
-	switch found := slices.DeleteFunc(accounts, func(a Account) bool { return a.Root == nil || !match(a.Root) }); len(found) {
-	case 0:
-		return nil, fmt.Errorf("no root of an account has %s; %w", what, errNoRoot)
-	case 1:
-		return found[0].Root, nil
-	default:
-		return nil, fmt.Errorf("the roots of %d accounts have %s: name one by --account ID", len(found), what)
+	for _, a := range accounts {
+		if a.Root != nil && match(a.Root) {
+			return a.Root, nil
+		}
 	}
+	return nil, fmt.Errorf("no root of an account has %s; %w", what, errNoRoot)
 }
 
 func (c *Client) rootNamed(ctx context.Context, account, name string) (*Root, error) {

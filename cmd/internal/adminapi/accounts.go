@@ -116,7 +116,7 @@ func (c *Client) ListAccounts(ctx context.Context) (all []Account, err error) {
 	return all, c.call(ctx, http.MethodGet, "accounts", nil, &all)
 }
 
-// DeleteRoot deletes the root of an account with its access keys. If account is empty, the root's name must be unique.
+// DeleteRoot deletes the root of an account with its access keys. account may be empty.
 func (c *Client) DeleteRoot(ctx context.Context, account, name string) error {
 	root, err := c.rootNamed(ctx, account, name)
 	if err != nil {

@@ -32,7 +32,7 @@ func (p *program) call(use, short string, n int, names string, f func(ctx contex
 }
 
 func accountFlag(c *cobra.Command, account *string) *cobra.Command {
-	c.Flags().StringVar(account, "account", "", "12-digit `id` of the account, when the roots of several accounts have that name")
+	c.Flags().StringVar(account, "account", "", "12-digit `id` of the account that NAME must belong to")
 	return c
 }
 
