@@ -67,7 +67,7 @@ func (a *Agent) openNetworkDriver() (hostnet.Driver, error) {
 		return nil, nil
 	}
 	return a.cfg.Net(metadata.New(metadata.Config{
-		Host: a.cfg.Host, Region: a.cfg.Region, Store: a.cfg.Store, Compute: a.cfg.Compute, Network: a.cfg.Network,
+		Host: a.cfg.Host, Region: a.cfg.Region, Store: a.cfg.Store, Instances: a.cfg.Compute.Hosting, Network: a.cfg.Network,
 		IAM: a.cfg.IAM, RoleRotation: a.cfg.RoleRotation,
 	}).Instance)
 }
@@ -85,7 +85,11 @@ func (a *Agent) compose(ctx context.Context) error {
 	if cfg.NoGuests {
 		open = a.openWithoutFiles
 	}
-	p, err := open(ctx)
+	dirs, err := instance.OpenDirectories(ctx, cfg.Hypervisor, hostfs.Dir(cfg.Dir))
+	if err != nil {
+		return err
+	}
+	p, err := open(ctx, dirs)
 	if err != nil {
 		return err
 	}
@@ -95,53 +99,58 @@ func (a *Agent) compose(ctx context.Context) error {
 	}
 	a.lease = &hostLease{cfg: cfg, log: a.log, fence: p.fence, renewed: a.network.LeaseRenewed}
 	a.images = imagecache.New(imagecache.Config{
-		Host: cfg.Host, Compute: cfg.Compute, Files: p.images, UserMessage: instance.UserMessage,
+		Host: cfg.Host, Images: cfg.Compute.Images, FastRestores: cfg.Compute.Snapshots, Files: p.images, UserMessage: instance.UserMessage,
 		Logger: a.log, Metrics: cfg.Controllers,
 	})
 	a.instances = instance.New(instance.Config{
-		Host: cfg.Host, Compute: cfg.Compute, Hypervisor: cfg.Hypervisor, Network: a.network, Volumes: a.volumes,
-		Files: p.instances, Fence: p.fence, BootID: bootID(), Rebooted: rebooted, Workers: cfg.Parallel,
+		Host: cfg.Host, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network, Volumes: a.volumes,
+		Directories: dirs, Files: p.instances, Fence: p.fence, BootID: bootID(), Rebooted: rebooted, Workers: cfg.Parallel,
 		StopGrace: cfg.StopGrace, RebootGrace: cfg.RebootGrace, TerminateGrace: cfg.TerminateGrace,
 		Logger: a.log, Metrics: cfg.Controllers,
 	})
 	return nil
 }
 
+func (a *Agent) volumeServices() volume.Services {
+	c := a.cfg.Compute
+	return volume.Services{Hosting: c.Hosting, Snapshots: c.Snapshots, Chunks: c.Chunks, VolumeKeys: c.VolumeKeys}
+}
+
 func (a *Agent) composeVolumes(files volume.Files) {
 	a.volumes = volume.New(volume.Config{
-		Host: a.cfg.Host, Compute: a.cfg.Compute, Hypervisor: a.cfg.Hypervisor, Files: files, Workers: a.cfg.Parallel,
+		Host: a.cfg.Host, Compute: a.volumeServices(), Hypervisor: a.cfg.Hypervisor, Files: files, Workers: a.cfg.Parallel,
 		Logger: a.log, Metrics: a.cfg.Controllers,
 	})
 }
 
-func (a *Agent) openWithoutFiles(context.Context) (parts, error) {
-	a.composeVolumes(volume.NewNoFiles(a.cfg.Host, a.cfg.Compute, a.log))
+func (a *Agent) openWithoutFiles(context.Context, instance.Directories) (parts, error) {
+	a.composeVolumes(volume.NewNoFiles(a.cfg.Host, a.volumeServices(), a.log))
 	return parts{imagecache.NoFiles{}, instance.NoFiles{Hypervisor: a.cfg.Hypervisor}, noFence{}}, nil
 }
 
-func (a *Agent) openFiles(ctx context.Context) (parts, error) {
+func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts, error) {
 	cfg, dir := &a.cfg, hostfs.Dir(a.cfg.Dir)
 	creator := diskfile.NewCreator(cfg.Compute.Snapshots, cfg.Parallel)
 	images, err := imagecache.OpenStore(ctx, imagecache.StoreConfig{
-		Dir: dir, Objects: cfg.Objects, Compute: cfg.Compute, Hypervisor: cfg.Hypervisor, Creator: creator, Logger: a.log,
+		Dir: dir, Objects: cfg.Objects, Images: cfg.Compute.Images, Volumes: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Creator: creator, Logger: a.log,
 		Discarded: func(id imagecache.ImageID) { a.images.Enqueue(id, false) },
 	})
 	if err != nil {
 		return parts{}, err
 	}
 	a.volumeStore, err = volume.OpenStore(ctx, a.life, volume.StoreConfig{
-		Host: cfg.Host, Dir: dir, Compute: cfg.Compute, Hypervisor: cfg.Hypervisor, Images: images, Creator: creator,
+		Host: cfg.Host, Dir: dir, Compute: a.volumeServices(), Hypervisor: cfg.Hypervisor, Images: images, Creator: creator,
 		Call: cfg.Call, Logger: a.log,
 	})
 	if err != nil {
 		return parts{}, err
 	}
 	a.composeVolumes(a.volumeStore)
-	a.instanceStore, err = instance.OpenStore(ctx, a.life, instance.StoreConfig{
-		Host: cfg.Host, Dir: dir, Compute: cfg.Compute, Hypervisor: cfg.Hypervisor, Network: a.network, Volumes: a.volumes,
-		VolumeFiles: a.volumeStore, Images: images, Call: cfg.Call, Logger: a.log,
+	a.instanceStore = instance.NewStore(a.life, instance.StoreConfig{
+		Host: cfg.Host, Dir: dir, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network, Volumes: a.volumes,
+		Directories: dirs, VolumeFiles: a.volumeStore, Images: images, Call: cfg.Call, Logger: a.log,
 	})
-	return parts{images, a.instanceStore, newKernelFence(cfg, a.enqueueVM)}, err
+	return parts{images, a.instanceStore, newKernelFence(cfg, a.enqueueVM)}, nil
 }
 
 // start takes the host lease, adopts what runs on the host, and starts the controllers.

@@ -32,7 +32,7 @@ type Config struct {
 	Hypervisor hypervisor.Driver
 	// Net opens the host's network. It is nil if VMs have no network, as test instances.
 	Net func(metadata imds.Source) (hostnet.Driver, error)
-	// NoGuests says that the hypervisor runs no guests, as with test instances. The agent then keeps no files, runs no
+	// NoGuests says that the hypervisor runs no guests, as with test instances. The agent then keeps no disks, runs no
 	// qemu tool, and has no emulator to fence.
 	NoGuests    bool
 	Objects     imagecache.Objects

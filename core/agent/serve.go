@@ -42,7 +42,7 @@ func (a *Agent) serve(c *peer.Conn, request []byte, f handler) error {
 		return err
 	}
 	if a.cfg.NoGuests {
-		return errors.New("agent: this host keeps no files")
+		return errors.New("agent: this host has no disks")
 	}
 	ctx, cancel := context.WithCancel(a.life)
 	defer cancel()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -45,9 +44,10 @@ func (NoFiles) warm(context.Context, *records.Image, *records.Volume) error {
 
 // Config holds what a Controller needs.
 type Config struct {
-	Host    string
-	Compute *controlplane.Services
-	Files   Files
+	Host         string
+	Images       Images
+	FastRestores FastRestores
+	Files        Files
 	// UserMessage returns what the owner of an image may be told about an error.
 	UserMessage func(error) string
 	Logger      *slog.Logger
@@ -99,7 +99,7 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 	for _, id := range present {
 		c.Enqueue(ImageID(id), urgent)
 	}
-	all, err := c.cfg.Compute.Images.AllImages(ctx)
+	all, err := c.cfg.Images.AllImages(ctx)
 	for _, img := range all {
 		if img.FastLaunch != nil {
 			c.Enqueue(ImageID(img.ID), urgent)
@@ -111,7 +111,7 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) error {
 // reconcileWarm warms an image, or removes what was kept of it. Instances that run keep their mapping of a removed
 // file.
 func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
-	img, root, err := c.cfg.Compute.Images.WarmImage(ctx, id)
+	img, root, err := c.cfg.Images.WarmImage(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -123,18 +123,18 @@ func (c *Controller) reconcileWarm(ctx context.Context, id string) error {
 			return err
 		} else if err != nil {
 			c.log.Warn("an image was not warmed", "image", id, "err", err)
-			return c.cfg.Compute.Images.ImageWarmed(ctx, img, c.cfg.UserMessage(err)) // which causes another call
+			return c.cfg.Images.ImageWarmed(ctx, img, c.cfg.UserMessage(err)) // which causes another call
 		}
 	}
 	if img.FastLaunch.State == records.FastEnabled {
 		return nil
 	}
-	return c.cfg.Compute.Images.ImageWarmed(ctx, img, "")
+	return c.cfg.Images.ImageWarmed(ctx, img, "")
 }
 
 // reconcileFastRestores makes the copies of the snapshots with fast restore.
 func (c *Controller) reconcileFastRestores(ctx context.Context) error {
-	all, failed := c.cfg.Compute.Snapshots.FastRestores(ctx, "")
+	all, failed := c.cfg.FastRestores.FastRestores(ctx, "")
 	for _, f := range all {
 		if f.Host != c.cfg.Host {
 			continue
@@ -142,9 +142,9 @@ func (c *Controller) reconcileFastRestores(ctx context.Context) error {
 		err := c.cfg.Files.copySnapshot(ctx, &f.From)
 		if records.Problem(err) != "" {
 			c.log.Error("fast restore is disabled: the snapshot cannot be read", "snapshot", f.From.Snapshot, "err", err)
-			_, err = c.cfg.Compute.Snapshots.SetFastRestore(ctx, f.From.Account, f.From.Snapshot, f.Zone, false)
+			_, err = c.cfg.FastRestores.SetFastRestore(ctx, f.From.Account, f.From.Snapshot, f.Zone, false)
 		} else if err == nil && f.Enabled == 0 {
-			err = c.cfg.Compute.Snapshots.FastRestoreEnabled(ctx, *f)
+			err = c.cfg.FastRestores.FastRestoreEnabled(ctx, *f)
 		}
 		failed = errors.Join(failed, err)
 	}
@@ -166,7 +166,7 @@ func (c *Controller) Prune(ctx context.Context, instances []*records.Instance, v
 			needed[v.From.Snapshot] = true
 		}
 	}
-	all, err := c.cfg.Compute.Images.AllImages(ctx)
+	all, err := c.cfg.Images.AllImages(ctx)
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (c *Controller) Prune(ctx context.Context, instances []*records.Instance, v
 			needed[b.SHA256] = true
 		}
 	}
-	fast, err := c.cfg.Compute.Snapshots.FastRestores(ctx, "")
+	fast, err := c.cfg.FastRestores.FastRestores(ctx, "")
 	if err != nil {
 		return err
 	}

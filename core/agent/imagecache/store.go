@@ -16,7 +16,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
@@ -31,7 +30,8 @@ type Objects interface {
 type StoreConfig struct {
 	Dir        hostfs.Dir
 	Objects    Objects
-	Compute    *controlplane.Services
+	Images     Images
+	Volumes    Volumes
 	Hypervisor hypervisor.Driver
 	Creator    *diskfile.Creator
 	// Discarded is called when a warm image has turned out to be unusable, and has to be made again.

@@ -112,7 +112,7 @@ func (s *Store) awaitWarm(ctx context.Context, img *records.Image, console strin
 		if err != nil || bytes.Contains(output, []byte(warmLine)) {
 			return err
 		}
-		if now, _, err := s.cfg.Compute.Images.WarmImage(ctx, img.ID); err == nil && (now == nil || now.FastLaunch.Asked != img.FastLaunch.Asked) {
+		if now, _, err := s.cfg.Images.WarmImage(ctx, img.ID); err == nil && (now == nil || now.FastLaunch.Asked != img.FastLaunch.Asked) {
 			return errors.New("the request was withdrawn")
 		}
 	}
@@ -122,12 +122,12 @@ func (s *Store) awaitWarm(ctx context.Context, img *records.Image, console strin
 // CopyWarmDisk copies the disk of a warm image to pathOf the root volume of an instance that has never run. It returns
 // the directory of the warm image, or "" if no warm image fits the instance. The caller holds the root volume's lock.
 func (s *Store) CopyWarmDisk(ctx context.Context, i *records.Instance, pathOf func(*records.Volume) string) (string, error) {
-	img, root, err := s.cfg.Compute.Images.WarmImage(ctx, i.Image)
+	img, root, err := s.cfg.Images.WarmImage(ctx, i.Image)
 	if err != nil || img == nil || img.FastLaunch.VCPUs != i.VCPUs || img.FastLaunch.MemoryMiB != i.MemoryMiB {
 		return "", err
 	}
 	dir := s.warmDirOf(img)
-	v, err := s.cfg.Compute.Hosting.Volume(ctx, i.Account, i.Disks[0].Volume)
+	v, err := s.cfg.Volumes.Volume(ctx, i.Account, i.Disks[0].Volume)
 	if err != nil || v.Key.Encrypted() || v.Mirrored || v.PlacementEpoch > 0 || v.SizeGiB != root.SizeGiB || v.Layer > 0 || !hostfs.Exists(filepath.Join(dir, warmState)) {
 		return "", err
 	}

@@ -38,7 +38,7 @@ func (c *Controller) changeDisks(ctx context.Context, i *records.Instance, runni
 
 func (c *Controller) attach(ctx context.Context, i *records.Instance, d records.Disk, running bool) error {
 	if !running {
-		return c.cfg.Compute.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, true)
+		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, true)
 	}
 	err := c.cfg.Files.plugDisk(ctx, i, d)
 	if errors.Is(err, volume.ErrElsewhere) { // its arrival causes another call
@@ -49,7 +49,7 @@ func (c *Controller) attach(ctx context.Context, i *records.Instance, d records.
 	} else if err != nil {
 		return err
 	}
-	return c.cfg.Compute.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err == nil)
+	return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err == nil)
 }
 
 func (c *Controller) detach(ctx context.Context, i *records.Instance, d records.Disk, running bool) error {
@@ -71,7 +71,7 @@ func (c *Controller) detach(ctx context.Context, i *records.Instance, d records.
 	case interrupted:
 		return nil
 	case err == nil, errors.Is(err, context.DeadlineExceeded) && d.State != records.Busy:
-		return c.cfg.Compute.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err != nil)
+		return c.cfg.Hosting.ReportAttachment(ctx, i.Account, i.ID, d, err != nil)
 	}
 	return err
 }

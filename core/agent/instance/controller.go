@@ -14,7 +14,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor"
@@ -56,13 +55,14 @@ type Fence interface {
 
 // Config holds what a Controller needs.
 type Config struct {
-	Host       string
-	Compute    *controlplane.Services
-	Hypervisor hypervisor.Driver
-	Network    Network
-	Volumes    Volumes
-	Files      Files
-	Fence      Fence
+	Host        string
+	Hosting     Hosting
+	Hypervisor  hypervisor.Driver
+	Network     Network
+	Volumes     Volumes
+	Directories Directories
+	Files       Files
+	Fence       Fence
 
 	// BootID identifies this boot of the host. Rebooted says that the instances were last started in another boot.
 	BootID   string
@@ -110,7 +110,7 @@ func (c *Controller) Run(ctx context.Context) {
 // finishBoot stores the boot ID once the instances run again. If the agent ends before that, the next agent goes on
 // starting the instances instead of reporting them as crashed.
 func (c *Controller) finishBoot(ctx context.Context, _ controller.Singleton) (controller.Result, error) {
-	bound, err := c.cfg.Compute.Hosting.InstancesOn(ctx, c.cfg.Host)
+	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)
 	if err != nil {
 		return controller.Result{}, err
 	}
@@ -119,7 +119,7 @@ func (c *Controller) finishBoot(ctx context.Context, _ controller.Singleton) (co
 			return controller.Result{AgainAfter: time.Second}, nil
 		}
 	}
-	if err := c.cfg.Compute.Hosting.HostBooted(ctx, c.cfg.Host, c.cfg.BootID); err != nil {
+	if err := c.cfg.Hosting.HostBooted(ctx, c.cfg.Host, c.cfg.BootID); err != nil {
 		return controller.Result{}, err
 	}
 	c.rebooted.Store(false)
@@ -147,7 +147,7 @@ func (c *Controller) EnqueueAll(ctx context.Context, urgent bool) (otherVMs []st
 
 // list returns the instances that are bound to this host, and the states of the host's VMs by name.
 func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]hypervisor.State, error) {
-	bound, err := c.cfg.Compute.Hosting.InstancesOn(ctx, c.cfg.Host)
+	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)
 	if err != nil {
 		return nil, nil, fmt.Errorf("list the instances of the host: %w", err)
 	}
@@ -193,15 +193,15 @@ func (c *Controller) Adopt(ctx context.Context) error {
 // longer visible. It returns the instances that are bound to this host.
 func (c *Controller) Sweep(ctx context.Context) ([]*records.Instance, error) {
 	// The files are listed before the records, so that the file of a new instance is not taken for an unused one.
-	directories, consoles, err := c.cfg.Files.list()
+	directories, consoles, err := c.cfg.Directories.list()
 	if err != nil {
 		return nil, err
 	}
-	bound, err := c.cfg.Compute.Hosting.InstancesOn(ctx, c.cfg.Host)
+	bound, err := c.cfg.Hosting.InstancesOn(ctx, c.cfg.Host)
 	if err != nil {
 		return nil, err
 	}
-	visible, err := c.cfg.Compute.Hosting.VisibleTerminated(ctx) // after Bound, so that a terminating instance is in one of the two
+	visible, err := c.cfg.Hosting.VisibleTerminated(ctx) // after Bound, so that a terminating instance is in one of the two
 	if err != nil {
 		return nil, err
 	}
@@ -217,7 +217,7 @@ func (c *Controller) Sweep(ctx context.Context) ([]*records.Instance, error) {
 	}
 	for _, id := range consoles {
 		if !isBound[id] && !visible[id] {
-			err = errors.Join(err, c.cfg.Files.removeSavedConsole(id))
+			err = errors.Join(err, c.cfg.Directories.removeSavedConsole(id))
 		}
 	}
 	return bound, err
@@ -228,7 +228,7 @@ func (c *Controller) Console(id string, most int) (compute.Console, error) {
 	if err := checkName(id); err != nil {
 		return compute.Console{}, err
 	}
-	return c.cfg.Files.console(id, most)
+	return c.cfg.Directories.console(id, most)
 }
 
 // Screenshot returns a JPEG picture of an instance's display, or nothing if it has none.

@@ -4,13 +4,12 @@ import (
 	"context"
 	"errors"
 
-	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Files holds what instances have on the host's disk: their directories, consoles and saved memory, and the disks of
-// their VMs. [Store] and [NoFiles] implement it.
+// Files holds the data of guests on the host's disk: the disks and the saved memory of their VMs. [Store] and [NoFiles]
+// implement it.
 type Files interface {
 	// hasImage reports whether the files of an image are cached, and fetchImage downloads those that are not.
 	hasImage(src *records.Source) bool
@@ -18,10 +17,6 @@ type Files interface {
 	// prepare makes the directory and the disks of an instance, and adds them to spec. It returns the directory of the
 	// warm image to start from, or "". The caller holds the locks of the volumes.
 	prepare(ctx context.Context, i *records.Instance, spec *hypervisor.Spec) (warm string, err error)
-	// list returns the instances that have a directory, and those that have a saved console.
-	list() (directories, consoles []string, err error)
-	// remove removes the directory of an instance.
-	remove(id string) error
 
 	// plugDisk gives a running VM a volume, and unplugDisk takes one away. The caller of unplugDisk holds the volume's
 	// lock.
@@ -46,10 +41,6 @@ type Files interface {
 	// partlyRestored reports whether a restore was interrupted.
 	partlyRestored(id string) bool
 
-	console(id string, most int) (compute.Console, error)
-	saveConsole(id string) error
-	removeSavedConsole(id string) error
-
 	// migratesLive reports whether sendVM is possible.
 	migratesLive() bool
 	// sendVM and sendDirectory transfer a running VM and an instance's directory to the target of a migration.
@@ -59,14 +50,12 @@ type Files interface {
 	dropMigrated(ctx context.Context, id string) (bool, error)
 }
 
-// NoFiles serves a host whose instances have no guests. Their VMs get no disks and write no console, and they have no
-// memory that could be saved or migrated.
+// NoFiles serves a host whose instances have no guests. Their VMs get no disks, and have no memory that could be
+// saved or migrated.
 type NoFiles struct{ Hypervisor hypervisor.Driver }
 
 func (NoFiles) hasImage(*records.Source) bool                     { return true }
 func (NoFiles) fetchImage(context.Context, *records.Source) error { return nil }
-func (NoFiles) list() (directories, consoles []string, err error) { return nil, nil, nil }
-func (NoFiles) remove(string) error                               { return nil }
 
 func (NoFiles) prepare(context.Context, *records.Instance, *hypervisor.Spec) (string, error) {
 	return "", nil
@@ -90,10 +79,6 @@ func (NoFiles) partlyRestored(string) bool { return false }
 func (NoFiles) restore(context.Context, *records.Instance, *hypervisor.Spec, string) (bool, error) {
 	return false, nil
 }
-
-func (NoFiles) console(string, int) (compute.Console, error) { return compute.Console{}, nil }
-func (NoFiles) saveConsole(string) error                     { return nil }
-func (NoFiles) removeSavedConsole(string) error              { return nil }
 
 func (NoFiles) migratesLive() bool                                     { return false }
 func (NoFiles) sendDirectory(context.Context, *records.Instance) error { return nil }

@@ -63,7 +63,7 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 	}
 	switch {
 	case on(m) && (!c.cfg.Files.migratesLive() || i.State != records.Running):
-		return c.cfg.Compute.Hosting.FailMove(ctx, i, "the hypervisor cannot migrate it")
+		return c.cfg.Hosting.FailMove(ctx, i, "the hypervisor cannot migrate it")
 	case on(m) && m.State == hypervisor.StatePaused: // perhaps by a migration that was cut off
 		_, err := c.takeBack(ctx, i)
 		return errors.Join(err, pause(ctx, pollEvery))
@@ -89,7 +89,7 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 			return err
 		}
 		if try == migrationTries {
-			return c.cfg.Compute.Hosting.FailMove(ctx, i, fmt.Sprintf("%.300s", failed))
+			return c.cfg.Hosting.FailMove(ctx, i, fmt.Sprintf("%.300s", failed))
 		}
 	}
 }
@@ -108,10 +108,10 @@ func pause(ctx context.Context, d time.Duration) error {
 
 // takeBack ends the current attempt. It returns nil if the instance has left. Only otherwise does it resume the guest.
 func (c *Controller) takeBack(ctx context.Context, seen *records.Instance) (*records.Instance, error) {
-	if err := c.cfg.Compute.Hosting.RetryMove(ctx, seen); err != nil {
+	if err := c.cfg.Hosting.RetryMove(ctx, seen); err != nil {
 		return nil, err
 	}
-	i, err := c.cfg.Compute.Hosting.Get(ctx, c.cfg.Host, seen.ID)
+	i, err := c.cfg.Hosting.Get(ctx, c.cfg.Host, seen.ID)
 	if err != nil || i == nil || seen.State != records.Running || i.Boot != seen.Boot {
 		return i, err
 	}
@@ -151,7 +151,7 @@ func (c *Controller) tryMigration(ctx context.Context, i *records.Instance) erro
 	if err != nil {
 		return err
 	}
-	return c.cfg.Compute.Hosting.FinishMove(ctx, i)
+	return c.cfg.Hosting.FinishMove(ctx, i)
 }
 
 // prepareVolume makes the target of a migration the mirror host of a volume, and brings its mirror there.

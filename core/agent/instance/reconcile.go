@@ -55,9 +55,9 @@ func (c *Controller) reconcileAndReport(ctx context.Context, key ID) (controller
 	if err == nil || ctx.Err() != nil || !hostfs.IsInstanceID(id) {
 		return controller.Result{}, err
 	}
-	i, reportErr := c.cfg.Compute.Hosting.Get(ctx, c.cfg.Host, id)
+	i, reportErr := c.cfg.Hosting.Get(ctx, c.cfg.Host, id)
 	if reportErr == nil && i != nil && i.State == records.Pending {
-		reportErr = c.cfg.Compute.Hosting.Delay(ctx, i.Account, id, i.Boot, UserMessage(err)+"; it is tried again")
+		reportErr = c.cfg.Hosting.Delay(ctx, i.Account, id, i.Boot, UserMessage(err)+"; it is tried again")
 	}
 	return controller.Result{}, errors.Join(err, reportErr)
 }
@@ -65,7 +65,7 @@ func (c *Controller) reconcileAndReport(ctx context.Context, key ID) (controller
 // reconcile compares the desired with the actual state of an instance and makes the next change. It is called
 // again after every change of either state.
 func (c *Controller) reconcile(ctx context.Context, id string) error {
-	i, err := c.cfg.Compute.Hosting.Assigned(ctx, c.cfg.Host, id)
+	i, err := c.cfg.Hosting.Assigned(ctx, c.cfg.Host, id)
 	if err != nil {
 		return err
 	}
@@ -216,7 +216,7 @@ func (c *Controller) waitFor(ctx context.Context, i *records.Instance, other fun
 	defer cancel()
 	go func() {
 		for controller.Sleep(waiting, pollEvery) {
-			now, err := c.cfg.Compute.Hosting.Get(waiting, c.cfg.Host, i.ID)
+			now, err := c.cfg.Hosting.Get(waiting, c.cfg.Host, i.ID)
 			if err == nil && (now == nil || other(now)) {
 				cancel()
 			}
@@ -241,7 +241,7 @@ func (c *Controller) reboot(ctx context.Context, i *records.Instance) error {
 
 func (c *Controller) report(ctx context.Context, i *records.Instance, s records.Observation) error {
 	s.Boot, s.Host = i.Boot, c.cfg.Host
-	return c.cfg.Compute.Hosting.Report(ctx, i.Account, i.ID, s)
+	return c.cfg.Hosting.Report(ctx, i.Account, i.ID, s)
 }
 
 // refuse reports that an instance cannot be started. It is for errors that another try would not resolve.

@@ -91,7 +91,7 @@ func (c *Controller) acquireStartSlot(ctx context.Context, i *records.Instance) 
 		}
 	}
 	for _, id := range volumesOf(i) {
-		v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
+		v, err := c.cfg.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
 		if err == nil && v != nil && v.Creating {
 			fetch = true
 			_, err = c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Desired != records.Running },
@@ -105,7 +105,7 @@ func (c *Controller) acquireStartSlot(ctx context.Context, i *records.Instance) 
 	if err != nil || !waited && !fetch {
 		return i, err
 	}
-	now, err := c.cfg.Compute.Hosting.Get(ctx, c.cfg.Host, i.ID)
+	now, err := c.cfg.Hosting.Get(ctx, c.cfg.Host, i.ID)
 	if err != nil || now == nil || now.Desired != records.Running || now.Boot != i.Boot {
 		return nil, err
 	}

@@ -91,7 +91,7 @@ func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hype
 		return err
 	}
 	// An error here must not prevent the termination. The disk may be full, and the termination frees space.
-	if err := c.cfg.Files.saveConsole(i.ID); err != nil {
+	if err := c.cfg.Directories.saveConsole(i.ID); err != nil {
 		c.log.Warn("the console of an instance that ends is lost", "instance", i.ID, "err", err)
 	}
 	if err := c.clear(ctx, i.ID, m); err != nil {
@@ -101,7 +101,7 @@ func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hype
 		return err
 	}
 	for _, d := range i.Disks { // a snapshot for which a volume was kept may have ended before the report
-		if _, err := c.cfg.Compute.Hosting.Volume(ctx, i.Account, d.Volume); errs.ReasonOf(err) == records.VolumeNotFound {
+		if _, err := c.cfg.Hosting.Volume(ctx, i.Account, d.Volume); errs.ReasonOf(err) == records.VolumeNotFound {
 			if err := c.cfg.Volumes.Remove(ctx, d.Volume); err != nil {
 				return err
 			}
@@ -126,5 +126,5 @@ func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.Machine
 	if err := c.cfg.Hypervisor.Undefine(ctx, id); err != nil { // also without a VM: a power cut may have left a part of one
 		return err
 	}
-	return c.cfg.Files.remove(id)
+	return c.cfg.Directories.remove(id)
 }

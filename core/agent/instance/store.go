@@ -2,18 +2,12 @@ package instance
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"log/slog"
-	"os"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/core/agent/imagecache"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
-	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -23,7 +17,8 @@ import (
 type StoreConfig struct {
 	Host        string
 	Dir         hostfs.Dir
-	Compute     *controlplane.Services
+	Directories Directories
+	Hosting     Hosting
 	Hypervisor  hypervisor.Driver
 	Network     Network
 	Volumes     Volumes
@@ -43,15 +38,9 @@ type Store struct {
 	arrivals keylock.Locks   // by instance; held while the instance is received, and while a migrated VM is removed
 }
 
-// OpenStore creates the directories of instances and of saved consoles. The Store works until life is done.
-func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
-	if err := vm.PrepareDirs(ctx, cfg.Hypervisor, cfg.Dir.Instances()); err != nil {
-		return nil, err
-	}
-	if err := errors.Join(os.MkdirAll(cfg.Dir.Consoles(), 0o700), hostfs.MakePrivate(cfg.Dir.Instances())); err != nil {
-		return nil, fmt.Errorf("prepare the directories of instances: %w", err)
-	}
-	return &Store{cfg: cfg, log: cfg.Logger, life: life}, nil
+// NewStore returns a Store that works until life is done.
+func NewStore(life context.Context, cfg StoreConfig) *Store {
+	return &Store{cfg: cfg, log: cfg.Logger, life: life}
 }
 
 func (st *Store) hasImage(src *records.Source) bool { return st.cfg.Images.Has(src) }
@@ -67,7 +56,7 @@ func (st *Store) prepare(ctx context.Context, i *records.Instance, spec *hypervi
 			return "", err
 		}
 	}
-	if err := st.makeDir(i.ID); err != nil {
+	if err := st.cfg.Directories.create(i.ID); err != nil {
 		return "", err
 	}
 	if err := st.cfg.Images.SetBoot(ctx, &i.Source, spec); err != nil {
@@ -81,42 +70,4 @@ func (st *Store) prepare(ctx context.Context, i *records.Instance, spec *hypervi
 		spec.Disks = append(spec.Disks, *disk)
 	}
 	return warm, nil
-}
-
-func (st *Store) makeDir(id string) error {
-	if err := checkName(id); err != nil {
-		return err
-	}
-	if err := os.MkdirAll(st.cfg.Dir.Instance(id), 0o711); err != nil {
-		return fmt.Errorf("directory of an instance: %w", err)
-	}
-	return nil
-}
-
-// remove removes the directory of an instance.
-func (st *Store) remove(id string) error {
-	if err := checkName(id); err != nil {
-		return err
-	}
-	if err := hypervisor.RemoveConsole(st.cfg.Dir.Console(id)); err != nil {
-		return err
-	}
-	return os.RemoveAll(st.cfg.Dir.Instance(id))
-}
-
-func (st *Store) list() (directories, consoles []string, err error) {
-	entries, err := os.ReadDir(st.cfg.Dir.Instances())
-	if err != nil {
-		return nil, nil, err
-	}
-	for _, e := range entries {
-		if hostfs.IsInstanceID(e.Name()) {
-			directories = append(directories, e.Name())
-		}
-	}
-	entries, err = os.ReadDir(st.cfg.Dir.Consoles())
-	for _, e := range entries {
-		consoles = append(consoles, strings.TrimSuffix(strings.TrimSuffix(e.Name(), hostfs.Partial), consoleSuffix))
-	}
-	return directories, consoles, err
 }

@@ -64,10 +64,10 @@ func (st *Store) forgetKeys(ctx context.Context, account string, volumes ...stri
 // others. The VM must be off.
 func (st *Store) releaseVolumes(ctx context.Context, i *records.Instance) error {
 	for _, d := range i.Disks {
-		v, err := st.cfg.Compute.Hosting.Volume(ctx, i.Account, d.Volume)
+		v, err := st.cfg.Hosting.Volume(ctx, i.Account, d.Volume)
 		keep := !d.Delete
 		if err == nil && !keep {
-			keep, err = st.cfg.Compute.Hosting.Outlives(ctx, v)
+			keep, err = st.cfg.Hosting.Outlives(ctx, v)
 		}
 		switch {
 		case err != nil, v.Host != st.cfg.Host:

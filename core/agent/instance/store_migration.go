@@ -151,7 +151,7 @@ func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, r
 		return err
 	}
 	defer release()
-	i, err := st.cfg.Compute.Hosting.Incoming(ctx, st.cfg.Host, id)
+	i, err := st.cfg.Hosting.Incoming(ctx, st.cfg.Host, id)
 	mine, unknown := st.processor(ctx)
 	switch {
 	case err != nil, unknown != nil:
@@ -196,7 +196,7 @@ func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instanc
 func (st *Store) prepareArrival(ctx context.Context, i *records.Instance) (*hypervisor.Spec, error) {
 	spec := vm.NewSpec(i)
 	spec.ConsoleLog, spec.LateDisks = st.cfg.Dir.Console(i.ID), true
-	err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, i.ID), st.cfg.Network.Unplug(ctx, i.ID), st.makeDir(i.ID), os.WriteFile(st.migratedPath(i.ID), nil, 0o600),
+	err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, i.ID), st.cfg.Network.Unplug(ctx, i.ID), st.cfg.Directories.create(i.ID), os.WriteFile(st.migratedPath(i.ID), nil, 0o600),
 		st.cfg.Images.SetBoot(ctx, &i.Source, spec))
 	if err != nil {
 		return nil, err
@@ -247,7 +247,7 @@ func (st *Store) sendDirectory(ctx context.Context, i *records.Instance) error {
 }
 
 func (st *Store) receiveDirectory(_ context.Context, c *peer.Conn, i *records.Instance) error {
-	if err := errors.Join(st.makeDir(i.ID), c.Send(nil)); err != nil {
+	if err := errors.Join(st.cfg.Directories.create(i.ID), c.Send(nil)); err != nil {
 		return err
 	}
 	console, err := c.Receive(nil)

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/network"
@@ -21,11 +20,16 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
+// Instances reads the records of the instances on a host. *hosting.Service implements it.
+type Instances interface {
+	Get(ctx context.Context, host, id string) (*records.Instance, error)
+}
+
 // Config holds what a Source needs.
 type Config struct {
 	Host, Region string
 	Store        kv.Store
-	Compute      *controlplane.Services
+	Instances    Instances
 	Network      *network.Service
 	IAM          *iam.Service  // for instances with a profile
 	RoleRotation time.Duration // after which an instance gets new credentials
@@ -46,7 +50,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	if e == nil || e.VPC != vpc || e.Attachment == nil {
 		return nil, imds.ErrNotFound
 	}
-	i, err := src.cfg.Compute.Hosting.Get(ctx, src.cfg.Host, e.Attachment.Instance)
+	i, err := src.cfg.Instances.Get(ctx, src.cfg.Host, e.Attachment.Instance)
 	if err != nil {
 		return nil, err
 	}

@@ -11,7 +11,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/errs"
@@ -24,7 +23,7 @@ type ID string
 // Config holds what a Controller needs.
 type Config struct {
 	Host       string
-	Compute    *controlplane.Services
+	Compute    Services
 	Hypervisor hypervisor.Driver
 	Files      Files
 	Workers    int // how many volumes are frozen, resized or deleted at a time

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
@@ -56,8 +55,8 @@ type Files interface {
 type NoFiles struct{ reporter reporter }
 
 // NewNoFiles returns the NoFiles of a host.
-func NewNoFiles(host string, service *controlplane.Services, log *slog.Logger) NoFiles {
-	return NoFiles{reporter{host, service, log}}
+func NewNoFiles(host string, services Services, log *slog.Logger) NoFiles {
+	return NoFiles{reporter{host, services, log}}
 }
 
 func (n NoFiles) open(ctx context.Context, account, id string) (*stack, error) {

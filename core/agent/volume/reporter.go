@@ -8,7 +8,6 @@ import (
 	"log/slog"
 
 	"github.com/aureole-cloud/aureole/core/chunk"
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 )
@@ -25,7 +24,7 @@ var errLost = errs.New(errs.Invalid, "", "The host has lost the files of the vol
 // reporter reads the records of a host's volumes, and reports what was found in their files.
 type reporter struct {
 	host    string
-	compute *controlplane.Services
+	compute Services
 	log     *slog.Logger
 }
 

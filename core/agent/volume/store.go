@@ -16,7 +16,6 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/internal/keylock"
 	"github.com/aureole-cloud/aureole/core/agent/internal/vm"
-	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
@@ -28,7 +27,7 @@ import (
 type StoreConfig struct {
 	Host       string
 	Dir        hostfs.Dir
-	Compute    *controlplane.Services
+	Compute    Services
 	Hypervisor hypervisor.Driver
 	Images     Backings
 	Creator    *diskfile.Creator

@@ -131,7 +131,7 @@ func newHost(t *testing.T, parallel int) *host {
 	t.Cleanup(func() { h.must(driver.Close()) })
 	h.driver = &slowStarts{Driver: driver, begun: make(chan string, 100), let: make(chan struct{})}
 	h.config = agent.Config{
-		Host: "host-1", Zones: []string{"us-east-1a"}, Region: "us-east-1", NoGuests: true, Store: store, Compute: h.compute,
+		Host: "host-1", Zones: []string{"us-east-1a"}, Region: "us-east-1", Dir: t.TempDir(), NoGuests: true, Store: store, Compute: h.compute,
 		Network: nets, Hypervisor: h.driver, Logger: log, Kind: "test", VCPUs: 100, MemoryMiB: 1 << 20, Parallel: parallel,
 	}
 	h.open()
