@@ -21,7 +21,7 @@ var layers = map[string][]string{
 	"core/ids":          {"core/errs"},
 	"core/instancetype": {},
 	"core/keypair":      {"core/controlstore", "core/errs", "core/ids", "core/tags", "storage/kv", "storage/keys"},
-	"core/idempotency":  {"core/errs", "storage/kv", "storage/keys"},
+	"core/idempotency":  {"core/controller", "core/errs", "storage/kv", "storage/keys"},
 	"core/tags":         {"core/controlstore", "core/errs", "storage/kv", "storage/keys"},
 	"core/controlstore": {"core/errs", "storage/kv", "storage/keys"},
 	"core/audit":        {"core/controller", "core/iam", "core/object"},

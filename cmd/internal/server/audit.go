@@ -14,7 +14,7 @@ import (
 func (s *Server) openAudit(ctx context.Context) (err error) {
 	c := audit.TrailConfig{
 		Dir: filepath.Join(s.dir.Path(), "audit"), Size: s.cfg.AuditSize, Interval: s.cfg.AuditInterval,
-		Logger: s.log.With("part", "audit"),
+		Logger: s.log.With("part", "audit"), Controllers: &s.controllers,
 	}
 	if _, root := s.iam.Root(); s.cfg.AuditBucket != "" {
 		c.Deliver = audit.ToBucket(s.objects.Buckets, s.objects, root.Principal, s.cfg.AuditBucket)

@@ -49,7 +49,7 @@ func (s *Server) openCompute(ctx context.Context) error {
 	c := controlplane.Config{
 		Store: s.store, Network: s.networks, IAM: s.iam, Objects: images, Upload: images.Upload, Inspector: diskimage.Inspector{}, Logger: s.log.With("part", "compute"),
 		Scratch: s.scratchFolder(), Quotas: records.Quotas{Instances: int64(s.cfg.QuotaInstances), VCPUs: int64(s.cfg.QuotaVCPUs), Volumes: int64(s.cfg.QuotaVolumes)},
-		Visible: s.cfg.TerminatedFor, Types: typesOf(s.types), Keys: keyPair,
+		Visible: s.cfg.TerminatedFor, Types: typesOf(s.types), Keys: keyPair, Controllers: &s.controllers,
 	}
 	c.Disabled, c.Console, c.Screenshot, c.KMS = s.hostCalls.WhyNoHost, s.hostCalls.Console, s.hostCalls.Screenshot, s.keys
 	c.Unresponsive = s.hostCalls.Unreachable

@@ -12,6 +12,9 @@ func (s *Server) registerMetrics() error {
 	if err := s.registry.Register(observe.Cluster{Shards: s.cluster.Shards, Node: s.node.Peer, Differing: s.cluster.DifferingShards}); err != nil {
 		return err
 	}
+	if err := s.registry.Register(observe.Controllers(&s.controllers)); err != nil {
+		return err
+	}
 	return errors.Join(s.registry.Register(observe.Background(s.objects.Background)), s.registry.Register(observe.Instances{Count: s.compute.Instances.Count}), observe.Register(s.registry, observe.Sources{
 		Build:    buildinfo.Read(),
 		Requests: s.requests,

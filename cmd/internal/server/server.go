@@ -24,6 +24,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster"
 	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/host"
 	"github.com/aureole-cloud/aureole/core/iam"
@@ -97,11 +99,12 @@ type Server struct {
 	tls                                      *tls.Config
 	info                                     datadir.Server
 
-	audit    *audit.Trail
-	limits   config.Limits
-	clients  *httpd.Clients
-	registry *prometheus.Registry
-	admin    *adminapi.Server
+	audit       *audit.Trail
+	limits      config.Limits
+	clients     *httpd.Clients
+	registry    *prometheus.Registry
+	controllers controller.Metrics
+	admin       *adminapi.Server
 
 	announced atomic.Bool // server.json exists
 	draining  atomic.Bool
@@ -115,6 +118,14 @@ type closer struct {
 }
 
 func (s *Server) onClose(what string, f func() error) { s.closers = append(s.closers, closer{what, f}) }
+
+// background calls run in a goroutine, and cancels it and waits for it when the server closes.
+func (s *Server) background(what string, run func(context.Context)) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { run(ctx) })
+	s.onClose(what, func() error { cancel(); running.Wait(); return nil })
+}
 
 // Open opens all parts and the listeners. Requests are answered only after Run is called. A member of a cluster waits
 // for a majority, also if it loses that halfway.
@@ -251,7 +262,7 @@ func (s *Server) openObjects(ctx context.Context) (err error) {
 		MinimumTransition: s.cfg.DefaultTransition,
 		Ownership:         ownership, BlockPublic: s.cfg.BlockPublicAccess,
 		Keys: s.keys, DefaultEncryption: s.defaultEncryption(), Dialect: s.dialect(),
-		Logger: s.log.With("part", "object"),
+		Logger: s.log.With("part", "object"), Controllers: &s.controllers,
 	})
 	if err != nil {
 		return err

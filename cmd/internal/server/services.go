@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"strings"
 
@@ -50,8 +51,9 @@ func (s *Server) openServices() (*awshttp.Router, error) {
 }
 
 func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
-	sweeper := idempotency.StartSweeper(s.store, c.Logger)
-	s.onClose("client tokens", func() error { sweeper.Stop(); return nil })
+	s.background("client tokens", func(ctx context.Context) {
+		idempotency.RunSweeper(ctx, s.store, c.Logger, &s.controllers)
+	})
 	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store)
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
 	return ec2api.New(ec2api.Config{
