@@ -61,8 +61,8 @@ func TestGroupedFieldsOfAVolumeKeepTheirMeaning(t *testing.T) {
 	d := decode("full")
 	got := []any{d.OtherInstances, d.MirrorHost, d.PlacementEpoch, d.Image, d.Snapshot, d.Rate, d.FilledPercent,
 		d.FillError, d.Layer, d.Top, d.Bottom, d.Pending[0].Layer, d.Last.Layer}
-	want := []any{[]string{"Others"}, "Second", uint32(5), "Image", "Snapshot", 8, 9,
-		"Stalled", uint32(16), uint32(17), uint32(18), uint32(19), uint32(20)}
+	want := []any{[]string{"Others"}, "Second", uint32(6), "Image", "Snapshot", 10, 11,
+		"Stalled", uint32(18), uint32(19), uint32(20), uint32(21), uint32(22)}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("decoding the full volume gave the fields %v, want %v", got, want)
 	}
