@@ -74,7 +74,7 @@ func (s *Service) EachOf(ctx context.Context, account string, ids []string, f fu
 	return controlstore.Failed("compute.EachOf", err)
 }
 
-// listed is like decoded, but first waits until the network in memory has the commit that wrote the row. Otherwise a stopped
+// listed is like DecodeInstance, but first waits until the network in memory has the commit that wrote the row. Otherwise a stopped
 // instance could show its public address.
 func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (*records.Instance, error) {
 	if err := s.store.Network().Await(ctx, rev); err != nil {

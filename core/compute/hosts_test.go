@@ -21,7 +21,7 @@ func noError(t testing.TB, err error) {
 	}
 }
 
-// openHosts returns a cloud with three hosts, each with room for some instances.
+// openHosts returns a cloud with three hosts, each with capacity for some instances.
 func openHosts(t testing.TB, places int64) *cloud {
 	c := open(t, 0, 0, records.DefaultQuotas())
 	for n := range 3 {
@@ -105,7 +105,7 @@ func TestHostLeaseDoesNotEndEarly(t *testing.T) {
 	})
 }
 
-// Whatever owners, operators and late hosts do in whatever order, all room is given back in the end.
+// Whatever owners, operators and late hosts do in whatever order, all capacity is given back in the end.
 func TestMovesReleaseAllCapacity(t *testing.T) {
 	t.Parallel()
 	c, ctx, random := openHosts(t, 3), t.Context(), rand.New(rand.NewPCG(1, 1))

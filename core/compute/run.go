@@ -89,12 +89,12 @@ func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Re
 	}
 	var res *Reservation
 	err := s.store.Update(ctx, "compute.Run", func(v kv.View, b *kv.Batch) error {
-		made, seen, err := in.Token.Lookup(v)
+		createdIDs, repeated, err := in.Token.Lookup(v)
 		if err != nil {
 			return err
 		}
-		if seen {
-			res, err = reservation(v, account, made)
+		if repeated {
+			res, err = reservation(v, account, createdIDs)
 			return err
 		}
 		res, err = s.run(ctx, v, b, who, in)
@@ -106,15 +106,15 @@ func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Re
 	return res, nil
 }
 
-// reservation reads the instances that an earlier call made; made holds the reservation's id, then those of the instances.
+// reservation reads the instances that an earlier call created; created holds the reservation's id, then those of the instances.
 // Like EC2, it refuses the token if all of them are terminated.
-func reservation(r records.Reader, account string, made []string) (*Reservation, error) {
-	if len(made) == 0 {
+func reservation(r records.Reader, account string, created []string) (*Reservation, error) {
+	if len(created) == 0 {
 		return nil, errors.New("compute: a token of no instances")
 	}
-	res := &Reservation{ID: made[0], Account: account}
+	res := &Reservation{ID: created[0], Account: account}
 	ended := true
-	for _, id := range made[1:] {
+	for _, id := range created[1:] {
 		i, _, err := records.GetInstance(r, account, id)
 		if err == nil {
 			res.Instances = append(res.Instances, i)
@@ -143,7 +143,7 @@ func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Princ
 		return nil, err
 	}
 	res := &Reservation{ID: ids.New(ids.Reservation), Account: account}
-	made := []string{res.ID}
+	created := []string{res.ID}
 	model.Reservation, model.Created, model.Launched = res.ID, records.Millis(tx.Now), records.Millis(tx.Now)
 	model.Changed = model.Created
 	b.Grow(8*in.Max + 16) // an instance has six rows, and its host two counters; account and network have some too
@@ -176,21 +176,21 @@ func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Princ
 		}
 		tags.Put(b, account, i.ID, in.InstanceTags)
 		res.Instances = append(res.Instances, &i)
-		made = append(made, i.ID)
+		created = append(created, i.ID)
 	}
 	if err := in.allowZones(res.Instances); err != nil {
 		return nil, err
 	}
-	in.Token.Record(b, made...)
+	in.Token.Record(b, created...)
 	return res, tx.Finish()
 }
 
-func (in *RunInput) allowZones(made []*records.Instance) error {
+func (in *RunInput) allowZones(created []*records.Instance) error {
 	if in.AllowZone == nil || !slices.ContainsFunc(in.Interfaces, func(r InterfaceRequest) bool { return r.Existing == "" && r.Subnet == "" }) {
 		return nil
 	}
 	allowed := map[string]bool{}
-	for _, i := range made {
+	for _, i := range created {
 		if allowed[i.Zone] {
 			continue
 		}

@@ -165,7 +165,7 @@ func TestRacesForTheLastPlace(t *testing.T) {
 	const places = 20
 	c := open(t, 2*places, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
-	fill := func() (made []*records.Instance) {
+	fill := func() (created []*records.Instance) {
 		var mu sync.Mutex
 		var work sync.WaitGroup
 		for range 8 {
@@ -179,24 +179,24 @@ func TestRacesForTheLastPlace(t *testing.T) {
 						continue
 					}
 					mu.Lock()
-					made = append(made, res.Instances...)
+					created = append(created, res.Instances...)
 					mu.Unlock()
 				}
 			})
 		}
 		work.Wait()
-		return made
+		return created
 	}
 	for range 2 {
-		made := fill()
+		created := fill()
 		addresses := map[string]bool{}
-		for _, i := range made {
+		for _, i := range created {
 			addresses[i.PrivateIP] = true
 		}
-		if len(made) != places || len(addresses) != places {
-			t.Fatalf("%d instances with %d addresses on %d places", len(made), len(addresses), places)
+		if len(created) != places || len(addresses) != places {
+			t.Fatalf("%d instances with %d addresses on %d places", len(created), len(addresses), places)
 		}
-		for _, i := range made {
+		for _, i := range created {
 			if _, err := c.Terminate(ctx, c.who.AccountID, []string{i.ID}); err != nil {
 				t.Fatal(err)
 			}

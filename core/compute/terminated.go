@@ -22,7 +22,7 @@ func (s *Service) ForgetTerminated(ctx context.Context) error {
 	for {
 		n := 0
 		var gone [][]byte
-		err := s.store.Update(ctx, "compute.reap", func(v kv.View, b *kv.Batch) error {
+		err := s.store.Update(ctx, "compute.ForgetTerminated", func(v kv.View, b *kv.Batch) error {
 			n, gone = 0, nil
 			until := keys.AppendUint64([]byte(records.TerminatedPrefix), uint64(records.Millis(time.Now().Add(-s.cfg.Visible))))
 			it := v.Scan(kv.ScanOptions{Lower: []byte(records.TerminatedPrefix), Upper: until})

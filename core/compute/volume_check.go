@@ -25,7 +25,7 @@ type DiskRequest struct {
 	Encryption volumekey.Encryption
 	Rate       *int // MiB/s at which the snapshot is copied
 
-	Source *records.Snapshot // set by resolve
+	Source *records.Snapshot // set by ResolveDisk
 }
 
 // MaxDisks is the maximum number of volumes of an instance: a machine has no more device names.
@@ -80,11 +80,11 @@ var ephemeral = regexp.MustCompile(`^ephemeral([0-9]|1[0-9]|2[0-3])$`)
 func shortName(device string) string { return strings.TrimPrefix(device, "/dev/") }
 
 // MergeDisks returns the mappings have, of which the first is that of the root device, as the requests change them.
-func MergeDisks(rootName string, have []records.Mapping, asked []DiskRequest) ([]DiskRequest, error) {
+func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest) ([]DiskRequest, error) {
 	all := RequestsOf(have)
 	seen := map[string]bool{}
-	for n := range asked {
-		r := &asked[n]
+	for n := range requested {
+		r := &requested[n]
 		root, name := r.Device == rootName, shortName(r.Device)
 		at := slices.IndexFunc(all, func(x DiskRequest) bool { return shortName(x.Device) == name })
 		switch {

@@ -34,12 +34,12 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 		return nil, errs.New(errs.Invalid, records.ZoneNotFound, "The zone '%.64s' does not exist.", in.Zone)
 	}
 	err = s.store.Update(ctx, "compute.CreateVolume", func(v kv.View, b *kv.Batch) error {
-		made, seen, err := in.Token.Lookup(v)
+		createdIDs, repeated, err := in.Token.Lookup(v)
 		if err != nil {
 			return err
 		}
-		if seen {
-			d, _, err = records.FindVolume(v, who.AccountID, made[0])
+		if repeated {
+			d, _, err = records.FindVolume(v, who.AccountID, createdIDs[0])
 			return err
 		}
 		tx := s.store.Begin(v, b, who.AccountID)
@@ -117,8 +117,8 @@ func (s *Service) newVolume(ctx context.Context, tx *records.Tx, who iam.Princip
 }
 
 // launchDisks returns the volumes that a launch asks for, resolved, the root volume first.
-func launchDisks(tx *records.Tx, img *records.Image, asked []DiskRequest) ([]DiskRequest, error) {
-	all, err := MergeDisks(img.RootName, img.Mappings(), asked)
+func launchDisks(tx *records.Tx, img *records.Image, requested []DiskRequest) ([]DiskRequest, error) {
+	all, err := MergeDisks(img.RootName, img.Mappings(), requested)
 	if err != nil {
 		return nil, err
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// A volume has its files on its Host, and may have a copy on a Second host: its mirror, or the host that it moves to. Host
-// changes only by promote, and only while the copy is InSync. A host that is neither any more gets a row that tells it to remove
+// A volume has its files on its Host, and may have a copy on a MirrorHost: its mirror, or the host that it moves to. Host
+// changes only by PromoteMirror, and only while the copy is InSync. A host that is neither any more gets a row that tells it to remove
 // its files.
 
 // MirrorTag is the tag that says whether a volume is mirrored: true or false. Without it, Settings.Mirror decides.
@@ -42,11 +42,11 @@ func (s *Service) ApplyMirrorTag(ctx context.Context, account string, resources 
 		if n < 0 || !strings.HasPrefix(id, "vol-") {
 			continue
 		}
-		seen, err := s.Volume(ctx, account, id)
+		observed, err := s.Volume(ctx, account, id)
 		if err != nil {
 			return err
 		}
-		_, err = s.store.UpdateVolumeOnHost(ctx, seen, func(tx *records.Tx, d *records.Volume) (bool, error) {
+		_, err = s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 			was := d.Mirrored
 			switch err := chooseMirrored(tx, d, list[n:n+1]); {
 			case err != nil, d.Mirrored == was:

@@ -69,7 +69,7 @@ func TestMirrorIsEitherStaleOrPromoted(t *testing.T) {
 	}
 }
 
-// An instance counts as recoverable only while the host of its mirror has room for it.
+// An instance counts as recoverable only while the host of its mirror has capacity for it.
 func TestRecoveryNeedsCapacity(t *testing.T) {
 	c, ctx := openHosts(t, 1), t.Context()
 	in := c.input(1, 1)

@@ -15,7 +15,7 @@ func (s *Service) InstancesOn(ctx context.Context, host string) ([]*records.Inst
 	return slices.DeleteFunc(all, func(i *records.Instance) bool { return i.Host != host }), err
 }
 
-// assigned is like Bound, with the instances that move to the host.
+// assigned is like InstancesOn, with the instances that move to the host.
 func (s *Service) assigned(ctx context.Context, host string) ([]*records.Instance, error) {
 	var all []*records.Instance
 	err := s.store.View(ctx, func(v kv.View) error {
@@ -83,5 +83,5 @@ func (s *Service) VisibleTerminated(ctx context.Context) (map[string]bool, error
 		}
 		return it.Close()
 	})
-	return all, controlstore.Failed("compute.Remembered", err)
+	return all, controlstore.Failed("compute.VisibleTerminated", err)
 }

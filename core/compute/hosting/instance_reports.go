@@ -67,13 +67,13 @@ func observe(tx *records.Tx, i *records.Instance, observation records.Observatio
 	return changed, err
 }
 
-// ReportAttachment records whether an instance has a volume, after its host has worked on the attachment seen. An
+// ReportAttachment records whether an instance has a volume, after its host has worked on the attachment observed. An
 // attachment that failed is removed. It changes nothing if the owner has asked for something else since.
-func (s *Service) ReportAttachment(ctx context.Context, account, instance string, seen records.Disk, has bool) error {
-	return s.reportVolumes(ctx, account, []string{seen.Volume}, func(tx *records.Tx, d *records.Volume) error {
+func (s *Service) ReportAttachment(ctx context.Context, account, instance string, observed records.Disk, has bool) error {
+	return s.reportVolumes(ctx, account, []string{observed.Volume}, func(tx *records.Tx, d *records.Volume) error {
 		return tx.UpdateInstance(instance, func(i *records.Instance) error {
 			switch disk := i.Attachment(d.ID); {
-			case !d.AttachedTo(instance) || disk == nil || disk.State != seen.State:
+			case !d.AttachedTo(instance) || disk == nil || disk.State != observed.State:
 			case !has:
 				i.Disks = slices.DeleteFunc(i.Disks, func(x records.Disk) bool { return x.Volume == d.ID })
 				d.Detach(instance)

@@ -89,11 +89,11 @@ func (m *leaseMonitor) reconcile(ctx context.Context, _ controller.Singleton) (c
 	return controller.Result{AgainAfter: hostTick}, nil
 }
 
-// SetHostState makes a host up, or down with a problem. It does nothing if the lease was over when seen was read, or has ended
+// SetHostState makes a host up, or down with a problem. It does nothing if the lease was over when observed was read, or has ended
 // since: a host that was lost must first end the machines that were taken from it.
-func (s *Service) SetHostState(ctx context.Context, seen *records.HostUsage, problem string) error {
-	return s.changeHost(ctx, seen.ID, func(h *records.Host) {
-		if seen.Expired || h.Lost != seen.Lost {
+func (s *Service) SetHostState(ctx context.Context, observed *records.HostUsage, problem string) error {
+	return s.changeHost(ctx, observed.ID, func(h *records.Host) {
+		if observed.Expired || h.Lost != observed.Lost {
 			return
 		}
 		if h.State, h.Problem = records.HostUp, problem; problem != "" {

@@ -10,17 +10,17 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A move begins when a commit sets MoveTo and reserves room there. The host that has the instance copies it, and calls
+// A move begins when a commit sets MoveTo and reserves capacity there. The host that has the instance copies it, and calls
 // FinishMove or FailMove. The guest may run only on Host, so never on both.
 
 // maxMoves is how many instances leave a draining host at a time.
 const maxMoves = 2
 
 // updateInstance calls f with an instance as it is now, unless it was started or moved since it was seen.
-func (s *Service) updateInstance(ctx context.Context, seen *records.Instance, f func(*records.Tx, *records.Instance) (changed bool, err error)) error {
+func (s *Service) updateInstance(ctx context.Context, observed *records.Instance, f func(*records.Tx, *records.Instance) (changed bool, err error)) error {
 	return s.store.Update(ctx, "compute.Move", func(v kv.View, b *kv.Batch) error {
-		i, rev, err := records.GetInstance(v, seen.Account, seen.ID)
-		if err != nil || i.Host != seen.Host || i.Boot != seen.Boot || i.MoveTo != seen.MoveTo || i.MoveNumber != seen.MoveNumber {
+		i, rev, err := records.GetInstance(v, observed.Account, observed.ID)
+		if err != nil || i.Host != observed.Host || i.Boot != observed.Boot || i.MoveTo != observed.MoveTo || i.MoveNumber != observed.MoveNumber {
 			return records.IgnoreNotFound(err)
 		}
 		before, tx := *i, s.store.Begin(v, b, i.Account)
@@ -63,12 +63,12 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 
 // FinishMove gives an instance to the host that it moves to. It does nothing if the move was cancelled since the instance was
 // seen, and cancels it if the instance has other volumes by now.
-func (s *Service) FinishMove(ctx context.Context, seen *records.Instance) error {
-	return s.updateInstance(ctx, seen, func(tx *records.Tx, i *records.Instance) (bool, error) {
+func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) error {
+	return s.updateInstance(ctx, observed, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		if i.MoveTo == "" {
 			return false, nil
 		}
-		if !slices.EqualFunc(i.Disks, seen.Disks, func(a, b records.Disk) bool { return a.Volume == b.Volume }) {
+		if !slices.EqualFunc(i.Disks, observed.Disks, func(a, b records.Disk) bool { return a.Volume == b.Volume }) {
 			return true, placement.CancelMove(tx, i)
 		}
 		from := i.Host
@@ -79,8 +79,8 @@ func (s *Service) FinishMove(ctx context.Context, seen *records.Instance) error 
 
 // FailMove says that an instance cannot move as it is. A running one is stopped, moved and started, and keeps its addresses.
 // Another one stays where it is until its host is drained again.
-func (s *Service) FailMove(ctx context.Context, seen *records.Instance, why string) error {
-	return s.updateInstance(ctx, seen, func(tx *records.Tx, i *records.Instance) (bool, error) {
+func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why string) error {
+	return s.updateInstance(ctx, observed, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		from, err := records.GetHost(tx.View, i.Host)
 		if err != nil || i.MoveTo == "" {
 			return false, err
@@ -107,9 +107,9 @@ func (s *Service) FailMove(ctx context.Context, seen *records.Instance, why stri
 // drainBatch is the most rows that one call of drainVolumes writes, roughly.
 const drainBatch = 300
 
-// RetryMove makes sure that no FinishMove for seen takes effect from now on.
-func (s *Service) RetryMove(ctx context.Context, seen *records.Instance) error {
-	return s.updateInstance(ctx, seen, func(_ *records.Tx, i *records.Instance) (bool, error) {
+// RetryMove makes sure that no FinishMove for observed takes effect from now on.
+func (s *Service) RetryMove(ctx context.Context, observed *records.Instance) error {
+	return s.updateInstance(ctx, observed, func(_ *records.Tx, i *records.Instance) (bool, error) {
 		i.MoveNumber++
 		return true, nil
 	})

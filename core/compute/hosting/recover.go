@@ -27,6 +27,25 @@ func (s *Service) ReconcileHost(ctx context.Context, id string) (controller.Resu
 	return controller.Result{AgainAfter: hostTick}, err
 }
 
+// hostReconciler returns the Reconcile function for hosts. An instance that cannot leave its host, for example for lack
+// of capacity, is a reason to wait and no failure: backing off would delay the host's other instances. Each new reason
+// is logged once. The function is for a single worker.
+func (s *Service) hostReconciler() func(context.Context, string) (controller.Result, error) {
+	logged := map[string]string{} // by host
+	return func(ctx context.Context, id string) (controller.Result, error) {
+		result, err := s.ReconcileHost(ctx, id)
+		if result.AgainAfter == 0 {
+			delete(logged, id)
+			return result, err
+		}
+		if err != nil && ctx.Err() == nil && logged[id] != err.Error() {
+			logged[id] = err.Error()
+			s.log.Warn("instances cannot leave a host yet; it is tried again", "host", id, "err", err)
+		}
+		return result, nil
+	}
+}
+
 const (
 	hostUnreachable = "The host of the instance does not answer"
 	hostRemoved     = "The host of the instance was lost for good"
@@ -86,7 +105,7 @@ func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) 
 }
 
 // RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would find no
-// room are left out.
+// capacity are left out.
 func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error) {
 	hosts := map[string]string{}
 	return hosts, s.store.View(ctx, func(v kv.View) error {

@@ -33,12 +33,8 @@ func New(c Config) *Service {
 	}
 }
 
-const (
-	// rescueInterval is the longest time between two searches for volumes on lost hosts.
-	rescueInterval = time.Minute
-	// maxHostBackoff is short because one instance that cannot be recovered must not delay the others of its host.
-	maxHostBackoff = 2 * time.Second
-)
+// rescueInterval is the longest time between two searches for volumes on lost hosts.
+const rescueInterval = time.Minute
 
 // Controllers returns the background work of the package, which one node of a cluster runs for all. Call it again for
 // each term of the coordinator, so that no host lease is counted from an earlier term.
@@ -50,9 +46,9 @@ func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Contex
 			MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
 		}).Run,
 		controller.New(controller.Config[string]{
-			Name: "hosts", Reconcile: s.ReconcileHost, Logger: s.log, Metrics: metrics,
+			Name: "hosts", Reconcile: s.hostReconciler(), Logger: s.log, Metrics: metrics,
 			Sources:    []controller.Source[string]{s.store.WatchRows(records.HostPrefix)},
-			MinBackoff: hostTick, MaxBackoff: maxHostBackoff,
+			MinBackoff: hostTick, MaxBackoff: 2 * hostTick,
 		}).Run,
 		controller.New(controller.Config[controller.Singleton]{
 			Name: "lost-volumes", Reconcile: controller.Job(s.RescueVolumes), Logger: s.log, Metrics: metrics,

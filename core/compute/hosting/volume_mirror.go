@@ -13,8 +13,8 @@ import (
 
 // PlaceVolume decides which host is to have a copy of a volume, and returns the volume. Its host must have seen that it has the
 // files: a former copy is removed.
-func (s *Service) PlaceVolume(ctx context.Context, seen *records.Volume) (*records.Volume, error) {
-	return s.store.UpdateVolumeOnHost(ctx, seen, func(tx *records.Tx, d *records.Volume) (bool, error) {
+func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*records.Volume, error) {
+	return s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 		before := *d
 		i, err := tx.InstanceOf(d)
 		if err == nil {
@@ -26,18 +26,18 @@ func (s *Service) PlaceVolume(ctx context.Context, seen *records.Volume) (*recor
 
 // MarkMirrorStale records that the copy of a volume must not be used. It always commits, so that no earlier commit of unknown outcome
 // can follow.
-func (s *Service) MarkMirrorStale(ctx context.Context, seen *records.Volume) error {
-	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(_ *records.Tx, d *records.Volume) (bool, error) {
+func (s *Service) MarkMirrorStale(ctx context.Context, observed *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
 		d.InSync = false
 		return true, nil
 	})
 	return err
 }
 
-// MarkMirrorInSync records that the copy on seen.Second is equal to the volume and durable.
-func (s *Service) MarkMirrorInSync(ctx context.Context, seen *records.Volume) error {
-	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(_ *records.Tx, d *records.Volume) (bool, error) {
-		if d.PlacementEpoch != seen.PlacementEpoch || d.MirrorHost == "" {
+// MarkMirrorInSync records that the copy on observed.Second is equal to the volume and durable.
+func (s *Service) MarkMirrorInSync(ctx context.Context, observed *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
+		if d.PlacementEpoch != observed.PlacementEpoch || d.MirrorHost == "" {
 			return false, records.HostsChangedError(d)
 		}
 		d.InSync = true
@@ -47,13 +47,13 @@ func (s *Service) MarkMirrorInSync(ctx context.Context, seen *records.Volume) er
 }
 
 // VolumeMoved hands a volume that is Moving over to the host of its copy.
-func (s *Service) VolumeMoved(ctx context.Context, seen *records.Volume) error {
-	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(tx *records.Tx, d *records.Volume) (bool, error) {
+func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 		hosts, err := placement.ReadHosts(tx.View)
 		if err != nil {
 			return false, err
 		}
-		if d.PlacementEpoch != seen.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync || d.Deleting || len(d.Pending) > 0 || hosts[d.MirrorHost].State != records.HostUp {
+		if d.PlacementEpoch != observed.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync || d.Deleting || len(d.Pending) > 0 || hosts[d.MirrorHost].State != records.HostUp {
 			return false, records.HostsChangedError(d)
 		}
 		i, err := tx.InstanceOf(d)
@@ -68,8 +68,8 @@ func (s *Service) VolumeMoved(ctx context.Context, seen *records.Volume) error {
 }
 
 // LayerAdded records that a volume is written in a layer from NextLayer.
-func (s *Service) LayerAdded(ctx context.Context, seen *records.Volume, n uint32) error {
-	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(_ *records.Tx, d *records.Volume) (bool, error) {
+func (s *Service) LayerAdded(ctx context.Context, observed *records.Volume, n uint32) error {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
 		d.Top, d.Unmerged = max(d.Top, n), true
 		return true, nil
 	})
@@ -94,10 +94,10 @@ func (s *Service) RescueVolumes(ctx context.Context) error {
 			return nil
 		})
 	})
-	for _, seen := range all {
-		_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(tx *records.Tx, d *records.Volume) (bool, error) {
+	for _, observed := range all {
+		_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 			i, err := tx.InstanceOf(d)
-			if err != nil || i != nil && i.Host == d.Host || !d.Protected() || d.PlacementEpoch != seen.PlacementEpoch {
+			if err != nil || i != nil && i.Host == d.Host || !d.Protected() || d.PlacementEpoch != observed.PlacementEpoch {
 				return false, err
 			}
 			d.PromoteMirror(true)
@@ -115,17 +115,17 @@ func (s *Service) RescueVolumes(ctx context.Context) error {
 }
 
 // abandonVolume does for a volume what its host will never do.
-func (s *Service) abandonVolume(ctx context.Context, seen *records.Volume) error {
+func (s *Service) abandonVolume(ctx context.Context, observed *records.Volume) error {
 	const problem = "The host of the volume was lost for good"
-	for _, f := range seen.Pending {
+	for _, f := range observed.Pending {
 		if err := s.snapshots.FailSnapshot(ctx, f.Snapshot, problem); err != nil {
 			return err
 		}
 	}
-	if seen.Deleting {
-		return s.VolumeDeleted(ctx, seen.Host, seen.ID)
+	if observed.Deleting {
+		return s.VolumeDeleted(ctx, observed.Host, observed.ID)
 	}
-	_, err := s.store.UpdateVolumeOnHost(ctx, seen, func(_ *records.Tx, d *records.Volume) (changed bool, _ error) {
+	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (changed bool, _ error) {
 		changed, d.Error, d.Creating, d.InSync = d.Error != problem, problem, false, false
 		return changed, nil
 	})

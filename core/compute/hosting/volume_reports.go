@@ -85,28 +85,28 @@ func (s *Service) reportVolumes(ctx context.Context, account string, list []stri
 }
 
 // reportVolume changes a volume, unless it is gone or has left the host that has seen it.
-func (s *Service) reportVolume(ctx context.Context, seen *records.Volume, f func(*records.Tx, *records.Volume) error) error {
-	return s.reportVolumes(ctx, seen.Account, []string{seen.ID}, func(tx *records.Tx, d *records.Volume) error {
-		if d.Host != seen.Host {
+func (s *Service) reportVolume(ctx context.Context, observed *records.Volume, f func(*records.Tx, *records.Volume) error) error {
+	return s.reportVolumes(ctx, observed.Account, []string{observed.ID}, func(tx *records.Tx, d *records.Volume) error {
+		if d.Host != observed.Host {
 			return nil
 		}
 		return f(tx, d)
 	})
 }
 
-// VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none. seen.Filling says
+// VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none. observed.Filling says
 // whether a new volume has yet to be filled. A mirror takes the place of files that are lost.
-func (s *Service) VolumeCreated(ctx context.Context, seen *records.Volume, problem string) error {
-	return s.reportVolume(ctx, seen, func(_ *records.Tx, d *records.Volume) error {
-		if problem != "" && d.Protected() && d.PlacementEpoch == seen.PlacementEpoch {
+func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, problem string) error {
+	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
+		if problem != "" && d.Protected() && d.PlacementEpoch == observed.PlacementEpoch {
 			d.PromoteMirror(true)
 			return nil
 		}
-		if problem != "" && d.PlacementEpoch != seen.PlacementEpoch && !d.Creating { // it may have been away and come back
+		if problem != "" && d.PlacementEpoch != observed.PlacementEpoch && !d.Creating { // it may have been away and come back
 			return nil
 		}
 		if d.Creating {
-			d.Filling = seen.Filling && problem == ""
+			d.Filling = observed.Filling && problem == ""
 		}
 		d.Creating, d.HasFiles, d.Error = false, true, problem
 		return nil
@@ -114,19 +114,19 @@ func (s *Service) VolumeCreated(ctx context.Context, seen *records.Volume, probl
 }
 
 // VolumeFilling records how many percent of a volume are filled, or why the rest cannot be.
-func (s *Service) VolumeFilling(ctx context.Context, seen *records.Volume, percent int, problem string) error {
-	if d, err := s.store.Volume(ctx, seen.Account, seen.ID); err != nil || percent <= d.FilledPercent && (problem == "" || problem == d.FillError) {
+func (s *Service) VolumeFilling(ctx context.Context, observed *records.Volume, percent int, problem string) error {
+	if d, err := s.store.Volume(ctx, observed.Account, observed.ID); err != nil || percent <= d.FilledPercent && (problem == "" || problem == d.FillError) {
 		return err // a commit would make the host try again at once
 	}
-	return s.reportVolume(ctx, seen, func(_ *records.Tx, d *records.Volume) error {
+	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		d.AdvanceFill(percent, problem)
 		return nil
 	})
 }
 
 // VolumeFilled records that a volume needs neither its snapshot any more nor the layers below bottom.
-func (s *Service) VolumeFilled(ctx context.Context, seen *records.Volume, top, bottom uint32) error {
-	return s.reportVolume(ctx, seen, func(tx *records.Tx, d *records.Volume) error {
+func (s *Service) VolumeFilled(ctx context.Context, observed *records.Volume, top, bottom uint32) error {
+	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
 		d.FinishFill()
 		d.Top, d.Bottom, d.Unmerged = top, bottom, true
 		tx.PutOnce([]byte(records.FreeChunksRow), nil)
@@ -135,8 +135,8 @@ func (s *Service) VolumeFilled(ctx context.Context, seen *records.Volume, top, b
 }
 
 // NextLayer returns the number for a new layer of a volume that belongs to no snapshot, or 0 if a snapshot is about to add one.
-func (s *Service) NextLayer(ctx context.Context, seen *records.Volume) (n uint32, err error) {
-	err = s.reportVolume(ctx, seen, func(_ *records.Tx, d *records.Volume) error {
+func (s *Service) NextLayer(ctx context.Context, observed *records.Volume) (n uint32, err error) {
+	err = s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		if n = 0; d.LayerState() != records.LayersFreezing {
 			d.Layer++
 			n = d.Layer
@@ -146,23 +146,23 @@ func (s *Service) NextLayer(ctx context.Context, seen *records.Volume) (n uint32
 	return n, err
 }
 
-// VolumeModified records that the modification in seen is in force.
-func (s *Service) VolumeModified(ctx context.Context, seen *records.Volume) error {
-	return s.reportVolume(ctx, seen, func(tx *records.Tx, d *records.Volume) error {
-		if d.Change.Number == seen.Change.Number {
+// VolumeModified records that the modification in observed is in force.
+func (s *Service) VolumeModified(ctx context.Context, observed *records.Volume) error {
+	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
+		if d.Change.Number == observed.Change.Number {
 			d.Change.Ended = records.Millis(tx.Now)
 		}
 		return nil
 	})
 }
 
-// FreezeGroup returns the volumes that are to be frozen at one instant for the unfrozen snapshot of seen. It returns none if
+// FreezeGroup returns the volumes that are to be frozen at one instant for the unfrozen snapshot of observed. It returns none if
 // that has happened.
-func (s *Service) FreezeGroup(ctx context.Context, seen *records.Volume) (all []*records.Volume, err error) {
-	want := seen.Unfrozen()
+func (s *Service) FreezeGroup(ctx context.Context, observed *records.Volume) (all []*records.Volume, err error) {
+	want := observed.Unfrozen()
 	err = s.store.View(ctx, func(v kv.View) error {
 		for _, id := range want.Group {
-			d, _, err := records.GetVolume(v, seen.Account, id)
+			d, _, err := records.GetVolume(v, observed.Account, id)
 			if records.IgnoreNotFound(err) != nil {
 				return err
 			}
@@ -188,10 +188,10 @@ func (s *Service) VolumesFrozen(ctx context.Context, account string, layers map[
 	})
 }
 
-// VolumeMerged records that the frozen layers which seen had are gone.
-func (s *Service) VolumeMerged(ctx context.Context, seen *records.Volume) error {
-	return s.reportVolume(ctx, seen, func(_ *records.Tx, d *records.Volume) error {
-		d.Unmerged = d.Unmerged && d.Layer != seen.Layer
+// VolumeMerged records that the frozen layers which observed had are gone.
+func (s *Service) VolumeMerged(ctx context.Context, observed *records.Volume) error {
+	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
+		d.Unmerged = d.Unmerged && d.Layer != observed.Layer
 		return nil
 	})
 }

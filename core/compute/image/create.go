@@ -164,7 +164,7 @@ func (s *Service) CreateImage(ctx context.Context, account string, in *CreateIma
 }
 
 // snapshotDisks gives a new image its mappings, and returns the snapshots that it has added to the commit.
-func snapshotDisks(tx *records.Tx, i *records.Instance, img *records.Image, in *CreateImageInput, whenOff bool) (made []*records.Snapshot, err error) {
+func snapshotDisks(tx *records.Tx, i *records.Instance, img *records.Image, in *CreateImageInput, whenOff bool) (created []*records.Snapshot, err error) {
 	var have []records.Mapping
 	volumes := map[string]*records.Volume{} // by the id of its snapshot
 	for _, disk := range i.Disks {
@@ -195,18 +195,18 @@ func snapshotDisks(tx *records.Tx, i *records.Instance, img *records.Image, in *
 		default:
 			img.Disks[n], err = r.Mapping(d.Key.Encrypted())
 			f.Group = append(f.Group, d.ID)
-			made = append(made, &records.Snapshot{ID: r.Snapshot, Volume: d.ID, Image: img.ID, Description: "Created by CreateImage(" + i.ID + ") for " + img.ID})
+			created = append(created, &records.Snapshot{ID: r.Snapshot, Volume: d.ID, Image: img.ID, Description: "Created by CreateImage(" + i.ID + ") for " + img.ID})
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
-	for _, p := range made {
+	for _, p := range created {
 		if err := snapshot.AddFreeze(tx, p, f, in.SnapshotTags); err != nil {
 			return nil, err
 		}
 	}
-	return made, nil
+	return created, nil
 }
 
 // CopyImageInput holds the parameters of CopyImage.
@@ -226,9 +226,9 @@ func (s *Service) CopyImage(ctx context.Context, who iam.Principal, in *CopyImag
 		return "", err
 	}
 	err = s.store.Update(ctx, "compute.CopyImage", func(v kv.View, b *kv.Batch) error {
-		made, seen, err := in.Token.Lookup(v)
-		if err != nil || seen {
-			id = strings.Join(made, "")
+		createdIDs, repeated, err := in.Token.Lookup(v)
+		if err != nil || repeated {
+			id = strings.Join(createdIDs, "")
 			return err
 		}
 		from, err := records.LaunchableImage(v, who.AccountID, in.Source)

@@ -42,12 +42,12 @@ func (s *Service) Export(ctx context.Context, who iam.Principal, t *records.Expo
 		return errs.New(errs.Invalid, "InvalidParameter", "The bucket %s does not exist.", t.Bucket)
 	}
 	return s.store.Update(ctx, "compute.Export", func(v kv.View, b *kv.Batch) error {
-		made, seen, err := token.Lookup(v)
+		createdIDs, repeated, err := token.Lookup(v)
 		if err != nil {
 			return err
 		}
-		if seen {
-			val, err := v.Get(records.ExportRow(t.Account, made[0]))
+		if repeated {
+			val, err := v.Get(records.ExportRow(t.Account, createdIDs[0]))
 			return cmp.Or(err, records.Schema.Decode(val.Data, t))
 		}
 		if _, _, err := s.exportable(ctx, v, who, t); err != nil {

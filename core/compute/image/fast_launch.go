@@ -87,9 +87,9 @@ func (s *Service) WarmImage(ctx context.Context, id string) (img *records.Image,
 }
 
 // ImageWarmed records that a host has warmed an image, or why it could not. It ignores a request that is out of date.
-func (s *Service) ImageWarmed(ctx context.Context, seen *records.Image, problem string) error {
-	return s.changeImage(ctx, "compute.ImageWarmed", seen.Account, seen.ID, func(_ kv.View, b *kv.Batch, img *records.Image) error {
-		if f := img.FastLaunch; f != nil && f.Asked == seen.FastLaunch.Asked {
+func (s *Service) ImageWarmed(ctx context.Context, observed *records.Image, problem string) error {
+	return s.changeImage(ctx, "compute.ImageWarmed", observed.Account, observed.ID, func(_ kv.View, b *kv.Batch, img *records.Image) error {
+		if f := img.FastLaunch; f != nil && f.Asked == observed.FastLaunch.Asked {
 			if f.State, f.Problem, f.Changed = records.FastEnabled, problem, records.Millis(time.Now()); problem != "" {
 				f.State = records.FastFailed
 			}

@@ -262,14 +262,14 @@ func ReserveName(v kv.View, b *kv.Batch, img *records.Image) error {
 
 // DeleteUnused deletes the objects of deregistered images that nothing needs any more.
 func (s *Service) DeleteUnused(ctx context.Context) error {
-	var trash []*records.Image
+	var deregistered []*records.Image
 	var needed map[string]bool
 	err := s.store.View(ctx, func(v kv.View) error {
 		err := records.Scan(v, records.UnusedImagePrefix, func(_ []byte, img *records.Image) error {
-			trash = append(trash, img)
+			deregistered = append(deregistered, img)
 			return nil
 		})
-		if err == nil && len(trash) > 0 {
+		if err == nil && len(deregistered) > 0 {
 			needed, err = neededBlobs(v)
 		}
 		return err
@@ -277,7 +277,7 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, img := range trash {
+	for _, img := range deregistered {
 		kept := time.Since(records.Time(img.Deregistered)) < s.visible // the row, for Deregistered
 		for _, blob := range []records.Blob{img.Source.Disk, img.Source.Kernel, img.Source.Initrd} {
 			switch {

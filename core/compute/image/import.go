@@ -97,12 +97,12 @@ func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput)
 	img := sp.image(who.AccountID, time.Now())
 	task.Architecture, task.Image = sp.Architecture, img.ID
 	err = s.store.Update(ctx, "compute.Import", func(v kv.View, b *kv.Batch) error {
-		made, seen, err := in.Token.Lookup(v)
+		createdIDs, repeated, err := in.Token.Lookup(v)
 		if err != nil {
 			return err
 		}
-		if seen && len(made) == 1 {
-			val, err := v.Get(records.ImportRow(who.AccountID, made[0]))
+		if repeated && len(createdIDs) == 1 {
+			val, err := v.Get(records.ImportRow(who.AccountID, createdIDs[0]))
 			if err != nil {
 				return err
 			}

@@ -31,12 +31,12 @@ func (s *Service) ImportSnapshot(ctx context.Context, who iam.Principal, in Impo
 		return nil, err
 	}
 	err = s.store.Update(ctx, "compute.ImportSnapshot", func(v kv.View, b *kv.Batch) error {
-		made, seen, err := in.Token.Lookup(v)
+		createdIDs, repeated, err := in.Token.Lookup(v)
 		if err != nil {
 			return err
 		}
-		if seen {
-			val, err := v.Get(records.ImportRow(who.AccountID, made[0]))
+		if repeated {
+			val, err := v.Get(records.ImportRow(who.AccountID, createdIDs[0]))
 			return cmp.Or(err, records.Schema.Decode(val.Data, task))
 		}
 		p := &records.Snapshot{ID: task.Snapshot, Description: cmp.Or(in.Description, "Created for "+task.ID)}
@@ -108,9 +108,9 @@ func (s *Service) convertSet(ctx context.Context, who iam.Principal, t *records.
 }
 
 // snapshotFor returns the snapshot for disk n of a task, and makes it unless an earlier try has.
-func (s *Service) snapshotFor(ctx context.Context, who iam.Principal, seen *records.Import, n int, encrypted bool) (id string, err error) {
+func (s *Service) snapshotFor(ctx context.Context, who iam.Principal, observed *records.Import, n int, encrypted bool) (id string, err error) {
 	err = s.store.Update(ctx, "compute.snapshotFor", func(v kv.View, b *kv.Batch) error {
-		row, t := records.ImportRow(seen.Account, seen.ID), new(records.Import)
+		row, t := records.ImportRow(observed.Account, observed.ID), new(records.Import)
 		val, err := v.Get(row)
 		switch err := cmp.Or(err, records.Schema.Decode(val.Data, t)); {
 		case err != nil || t.Status != records.ImportActive:

@@ -61,7 +61,7 @@ func Reserve(tx *records.Tx, i *records.Instance, host string, avoid []string) e
 	return nil
 }
 
-// PlaceStart finds the host for an instance that was stopped: its own if that is open and has room, since nothing has to be
+// PlaceStart finds the host for an instance that was stopped: its own if that is open and has capacity, since nothing has to be
 // copied then.
 func PlaceStart(tx *records.Tx, i *records.Instance) error {
 	own, err := records.GetHost(tx.View, i.Host)

@@ -45,7 +45,7 @@ func immovable(tx *records.Tx, i *records.Instance) (string, error) {
 	return "", err
 }
 
-// MoveVolumes gives the volumes of an instance to another host. lost says that the first host does not answer.
+// MoveVolumes gives the volumes of an instance to another host. lost says that the first host does not respond.
 func MoveVolumes(tx *records.Tx, i *records.Instance, from, to string, lost bool) error {
 	for _, disk := range i.Disks {
 		d, rev, err := records.GetVolume(tx.View, i.Account, disk.Volume)
@@ -112,7 +112,7 @@ func TakeOver(tx *records.Tx, i *records.Instance) (ok bool, err error) {
 	if err != nil || to == "" {
 		return false, err
 	}
-	if i.MoveTo != to { // otherwise it has its room
+	if i.MoveTo != to { // otherwise it has its capacity
 		if err := Reserve(tx, i, to, nil); err != nil {
 			return false, err
 		}

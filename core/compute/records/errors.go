@@ -143,7 +143,7 @@ func InvalidMappingf(msg string, args ...any) error {
 
 // The methods of this file are for the two hosts of a volume.
 
-// HostsChangedError is the answer to a host that acts on a record that has changed.
+// HostsChangedError is the response to a host that acts on a record that has changed.
 func HostsChangedError(d *Volume) error {
 	return errs.New(errs.Conflict, WrongState, "The hosts of the volume '%s' have changed.", d.ID).On(d.ID)
 }

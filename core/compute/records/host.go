@@ -62,7 +62,7 @@ func (tx *Tx) LoadHosts() error {
 	if tx.Hosts != nil {
 		return nil
 	}
-	hosts := make([]schedule.Host, 0, tx.store.knownHosts.len())
+	hosts := make([]schedule.Host, 0, tx.store.hostCache.len())
 	err := tx.store.eachHost(tx.View, func(h *Host) error {
 		vcpus, err := GetCounter(tx.View, usedVCPUsRow(h.ID))
 		mib, err2 := GetCounter(tx.View, usedMemoryRow(h.ID))

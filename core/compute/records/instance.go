@@ -170,7 +170,7 @@ func (i *Instance) HasRoot() bool {
 // Leaving reports whether the volume is being detached.
 func (d *Disk) Leaving() bool { return d.State == Detaching || d.State == Busy }
 
-// updateHosts writes what follows for hosts from a change of an instance: their counters, with the condition that they have room,
+// updateHosts writes what follows for hosts from a change of an instance: their counters, with the condition that they have capacity,
 // and their assignments.
 func (tx *Tx) updateHosts(before, after *Instance) error {
 	for _, id := range without(after.reservedHosts(), before.reservedHosts()) {

@@ -106,7 +106,7 @@ type PlacementGroup struct {
 	Places     []GroupPlace `msg:"pl,omitempty"`
 }
 
-// GroupPlace says how many instances of a group have room on a host.
+// GroupPlace says how many instances of a group have capacity on a host.
 type GroupPlace struct {
 	Host      string `msg:"h"`
 	Partition int    `msg:"p,omitempty"`

@@ -240,7 +240,7 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 		return false
 	}
 	switch s.Kind {
-	case ObservedStopped: // it stopped as requested, and was started again since: the host starts it anew
+	case ObservedStopped: // it stopped as requested, and was started again since: the host starts it again
 		return false
 	case ObservedShutdown:
 		why := NewReason(ReasonGuestShutdown, "Instance initiated shutdown")

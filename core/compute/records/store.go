@@ -25,10 +25,10 @@ type Config struct {
 
 // Store reads and changes the records in the control shard. It is safe for concurrent use.
 type Store struct {
-	cfg        Config
-	kv         kv.Store
-	known      recordCache[*Instance] // decoded instances, for listings
-	knownHosts recordCache[*Host]
+	cfg           Config
+	kv            kv.Store
+	instanceCache recordCache[*Instance] // decoded instances, for listings
+	hostCache     recordCache[*Host]
 }
 
 // NewStore returns a Store.
@@ -64,10 +64,10 @@ func (s *Store) Volume(ctx context.Context, account, id string) (d *Volume, err 
 }
 
 // EvictInstance removes the instance of a deleted row from the cache.
-func (s *Store) EvictInstance(row []byte) { s.known.drop(row) }
+func (s *Store) EvictInstance(row []byte) { s.instanceCache.drop(row) }
 
 // CachedInstances returns how many decoded instances the cache holds.
-func (s *Store) CachedInstances() int { return s.known.size() }
+func (s *Store) CachedInstances() int { return s.instanceCache.size() }
 
 // Quotas are the limits of every account.
 type Quotas struct {
@@ -83,14 +83,14 @@ func DefaultQuotas() Quotas { return Quotas{Instances: 10_000, VCPUs: 20_000, Vo
 func (s *Store) eachHost(v kv.View, f func(*Host) error) (err error) {
 	it := v.Scan(PrefixRange(HostPrefix))
 	for ok := it.First(); ok && err == nil; ok = it.Next() {
-		h, known := s.knownHosts.get(it.Key(), it.Revision())
+		h, known := s.hostCache.get(it.Key(), it.Revision())
 		if !known {
 			h = new(Host)
 			if err = Schema.Decode(it.Value(), h); err != nil {
 				err = fmt.Errorf("row %q: %w", it.Key(), err)
 				break
 			}
-			s.knownHosts.set(it.Key(), it.Revision(), h)
+			s.hostCache.set(it.Key(), it.Revision(), h)
 		}
 		err = f(h)
 	}
@@ -99,18 +99,18 @@ func (s *Store) eachHost(v kv.View, f func(*Host) error) (err error) {
 
 // DecodeInstance returns the instance that a row holds, from the cache if possible.
 func (s *Store) DecodeInstance(key, value []byte, rev kv.Index) (*Instance, error) {
-	if i, ok := s.known.get(key, rev); ok {
+	if i, ok := s.instanceCache.get(key, rev); ok {
 		return i, nil
 	}
 	i := new(Instance)
 	if err := Schema.Decode(value, i); err != nil {
 		return nil, fmt.Errorf("row %q: %w", key, err)
 	}
-	s.known.set(key, rev, i)
+	s.instanceCache.set(key, rev, i)
 	return i, nil
 }
 
-// Latest returns a reader without a snapshot. On a compute-only member a snapshot costs two more calls.
+// Latest returns a reader without a snapshot. On a compute-only node a snapshot costs two more calls.
 func (s *Store) Latest(ctx context.Context) Reader {
 	return readerFunc(func(row []byte) (kv.Value, error) { return s.kv.Get(ctx, kv.Control, row) })
 }
@@ -136,16 +136,16 @@ func (s *Store) CheckHypervisor() error {
 	return &errs.E{Kind: errs.Unavailable, Reason: Unavailable, Msg: fmt.Sprintf("This server runs no machines: %s.", why)}
 }
 
-// UpdateVolumeOnHost changes a volume unless f returns false. It fails if the volume has another host than in seen.
-func (s *Store) UpdateVolumeOnHost(ctx context.Context, seen *Volume, f func(*Tx, *Volume) (bool, error)) (d *Volume, err error) {
+// UpdateVolumeOnHost changes a volume unless f returns false. It fails if the volume has another host than in observed.
+func (s *Store) UpdateVolumeOnHost(ctx context.Context, observed *Volume, f func(*Tx, *Volume) (bool, error)) (d *Volume, err error) {
 	err = s.Update(ctx, "compute.UpdateVolumeOnHost", func(v kv.View, b *kv.Batch) (err error) {
 		var rev kv.Index
-		switch d, rev, err = GetVolume(v, seen.Account, seen.ID); {
+		switch d, rev, err = GetVolume(v, observed.Account, observed.ID); {
 		case errors.Is(err, kv.ErrNotFound):
-			return VolumeNotFoundError(seen.ID)
+			return VolumeNotFoundError(observed.ID)
 		case err != nil:
 			return err
-		case d.Host != seen.Host:
+		case d.Host != observed.Host:
 			return HostsChangedError(d)
 		}
 		tx := s.Begin(v, b, d.Account)

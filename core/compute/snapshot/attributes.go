@@ -62,16 +62,16 @@ func snapshotLocked(p *records.Snapshot) error {
 	return errs.New(errs.Conflict, records.SnapshotLocked, "The snapshot %s is locked in %s mode until %s.", p.ID, p.Lock.Mode, records.Time(p.Lock.Expires).Format(time.RFC3339)).On(p.ID)
 }
 
-// LockSnapshot locks a snapshot or changes its lock. asked has a Mode, either Days or Expires, and perhaps CoolOff.
-func (s *Service) LockSnapshot(ctx context.Context, account, id string, asked records.Lock) (*records.Snapshot, error) {
+// LockSnapshot locks a snapshot or changes its lock. requested has a Mode, either Days or Expires, and perhaps CoolOff.
+func (s *Service) LockSnapshot(ctx context.Context, account, id string, requested records.Lock) (*records.Snapshot, error) {
 	switch {
-	case (asked.Days == 0) == (asked.Expires == 0):
+	case (requested.Days == 0) == (requested.Expires == 0):
 		return nil, records.InvalidCombinationf("Specify either LockDuration or ExpirationDate.")
-	case asked.CoolOff != 0 && asked.Mode != records.ComplianceMode:
+	case requested.CoolOff != 0 && requested.Mode != records.ComplianceMode:
 		return nil, records.InvalidCombinationf("A cooling-off period is only possible in compliance mode.")
 	}
 	return s.changeSnapshot(ctx, "compute.LockSnapshot", account, id, func(tx *records.Tx, p *records.Snapshot) error {
-		l := asked
+		l := requested
 		l.Created, l.Start = records.Millis(tx.Now), records.Millis(tx.Now)
 		if p.Lock.Active(tx.Now) {
 			l.Created = p.Lock.Created

@@ -48,14 +48,14 @@ func (s *Service) StartSnapshot(ctx context.Context, who iam.Principal, in *Star
 	case in.Timeout < minTimeout || in.Timeout > maxTimeout:
 		return nil, records.InvalidValuef("The timeout must be between %d and %d minutes.", minTimeout, maxTimeout)
 	}
-	seen := false
+	repeated := false
 	err = s.store.Update(ctx, "compute.StartSnapshot", func(v kv.View, b *kv.Batch) (err error) {
-		var made []string
-		if made, seen, err = in.Token.Lookup(v); err != nil {
+		var createdIDs []string
+		if createdIDs, repeated, err = in.Token.Lookup(v); err != nil {
 			return err
 		}
-		if seen {
-			p, _, err = records.FindSnapshot(v, who.AccountID, made[0])
+		if repeated {
+			p, _, err = records.FindSnapshot(v, who.AccountID, createdIDs[0])
 			return err
 		}
 		tx := s.store.Begin(v, b, who.AccountID)
@@ -68,9 +68,9 @@ func (s *Service) StartSnapshot(ctx context.Context, who iam.Principal, in *Star
 	switch {
 	case err != nil:
 		return nil, err
-	case seen && p.Written == 0:
+	case repeated && p.Written == 0:
 		return nil, errs.New(errs.Conflict, records.WrongState, "The first request with this client token is under way or was interrupted.")
-	case seen:
+	case repeated:
 		return p, nil
 	}
 	key, err := s.keys.ChunkKey(ctx, p.Content())
