@@ -136,7 +136,7 @@ func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 		return c.cfg.Compute.Hosting.VolumeDeleted(ctx, c.cfg.Host, id)
 	case v.Creating:
 		return controller.Idle(ctx, func() error { return c.Create(ctx, v.Account, id) })
-	case v.Unfrozen() != nil:
+	case v.LayerState() == records.LayersFreezing:
 		return c.freeze(ctx, v, false)
 	case v.Modifying():
 		return c.withVolume(ctx, v.Account, id, func(s *stack) error { return c.modify(ctx, s) })
@@ -165,7 +165,7 @@ func (c *Controller) withVolume(ctx context.Context, account, id string, f func(
 
 // modify gives a volume its new size and limits.
 func (c *Controller) modify(ctx context.Context, s *stack) error {
-	if s.Unfrozen() != nil { // the freeze comes first
+	if s.LayerState() == records.LayersFreezing { // the freeze comes first
 		return nil
 	}
 	if err := c.cfg.Files.resize(ctx, s); err != nil {

@@ -72,7 +72,7 @@ func (n NoFiles) storeSnapshot(ctx context.Context, _ *stack, f records.Freeze) 
 }
 
 func (n NoFiles) syncMirror(ctx context.Context, v *records.Volume) error {
-	if v.InSync {
+	if v.MirrorState() == records.MirrorInSync {
 		return nil
 	}
 	return n.sendDetached(ctx, v)

@@ -37,7 +37,7 @@ func (c *Controller) enqueueMirrors(ctx context.Context) error {
 func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
 	switch {
-	case err != nil, v == nil, !v.Mirrored && v.MirrorHost == "", v.Creating, v.Deleting, v.Error != "":
+	case err != nil, v == nil, v.MirrorState() == records.MirrorNone, v.Creating, v.Deleting, v.Error != "":
 		return err
 	case !v.HasFiles:
 		return c.Create(ctx, v.Account, id) // its report causes another call

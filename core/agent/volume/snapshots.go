@@ -80,7 +80,7 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	if err != nil || v == nil || v.Unfrozen() != nil || len(v.Pending) == 0 && (v.Deleting || v.Moving) {
 		return err
 	}
-	if len(v.Pending) == 0 && !v.Unmerged {
+	if v.LayerState() == records.LayersIdle {
 		return c.fill(ctx, v)
 	}
 	if err := c.uploads.Acquire(ctx, 1); err != nil {
@@ -92,7 +92,7 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	switch {
 	case err != nil && problem == "":
 		return err
-	case len(v.Pending) == 0: // after a problem the layers stay until the next snapshot
+	case v.LayerState() == records.LayersMerging: // after a problem the layers stay until the next snapshot
 		return c.cfg.Compute.Hosting.VolumeMerged(ctx, v)
 	case problem != "":
 		return c.cfg.Compute.Snapshots.FailSnapshot(ctx, v.Pending[0].Snapshot, problem)
@@ -126,7 +126,7 @@ const yieldPause = 200 * time.Millisecond
 
 // fill copies the blocks that a volume lacks from its snapshot. It gives way to whoever needs the volume.
 func (c *Controller) fill(ctx context.Context, v *records.Volume) error {
-	if !v.Filling || v.Error != "" {
+	if v.FillState() == records.FillNone || v.Error != "" {
 		return nil
 	}
 	filling, yield := context.WithCancel(ctx)

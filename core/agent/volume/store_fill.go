@@ -24,7 +24,7 @@ func (st *Store) fill(ctx context.Context, v *records.Volume) error {
 
 func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error {
 	s, err := st.open(ctx, v.Account, v.ID)
-	if err != nil || s.Deleting || s.Unmerged || len(s.Pending) > 0 {
+	if err != nil || s.Deleting || s.LayerState() != records.LayersIdle {
 		return err
 	}
 	reported := time.Now()
@@ -91,7 +91,7 @@ func (st *Store) pull(ctx context.Context, s *stack, progress func(percent int))
 
 // reportPulled reports a volume as filled if its VM has a frozen layer with nothing below it.
 func (st *Store) reportPulled(ctx context.Context, s *stack) (filled bool, err error) {
-	if !s.Filling || s.Unfrozen() != nil {
+	if s.FillState() == records.FillNone || s.LayerState() == records.LayersFreezing {
 		return false, nil
 	}
 	if used, err := st.inUse(ctx, s, 0); !used || err != nil {
