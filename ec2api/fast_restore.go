@@ -17,7 +17,7 @@ type fastRestore = model.DescribeFastSnapshotRestoreSuccessItem
 func (s *Server) encodeFastRestore(f *records.FastRestore) fastRestore {
 	out := fastRestore{
 		SnapshotId: new(f.From.Snapshot), OwnerId: new(f.From.Account), AvailabilityZone: new(f.Zone), AvailabilityZoneId: new(s.network.ZoneID(f.Zone)),
-		State: new("enabling"), StateTransitionReason: new("Client.UserInitiated"), EnablingTime: timeOrNil(f.Asked), EnabledTime: timeOrNil(f.Enabled),
+		State: new("enabling"), StateTransitionReason: new("Client.UserInitiated"), EnablingTime: timeOrNil(f.RequestedAt), EnabledTime: timeOrNil(f.Enabled),
 	}
 	if f.Enabled != 0 {
 		out.State, out.StateTransitionReason = new("enabled"), new("Client.UserInitiated - Lifecycle state transition")

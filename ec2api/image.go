@@ -151,7 +151,7 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 	case in.SriovNetSupport != nil && *in.SriovNetSupport != "simple":
 		return nil, queryerr.Value("sriovNetSupport", *in.SriovNetSupport)
 	}
-	sp := image.ImageSpec{
+	sp := image.Spec{
 		Name: *in.Name, Description: model.Val(in.Description), Architecture: model.Val(in.Architecture), RootName: model.Val(in.RootDeviceName),
 		BootMode: model.Val(in.BootMode), IMDS: model.Val(in.ImdsSupport), ENA: model.Val(in.EnaSupport), SRIOV: in.SriovNetSupport != nil,
 		Kernel: model.Val(in.KernelId), RAMDisk: model.Val(in.RamdiskId),
@@ -183,7 +183,7 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 }
 
 // imageDisks reads the block device mapping of the root device. Images from S3 have no other devices.
-func imageDisks(sp *image.ImageSpec, asked []model.BlockDeviceMapping) error {
+func imageDisks(sp *image.Spec, asked []model.BlockDeviceMapping) error {
 	for i := range asked {
 		m := &asked[i]
 		device := model.Val(m.DeviceName)

@@ -70,7 +70,7 @@ func (s *Server) modifyImageAttribute(ctx context.Context, c *Call, in *model.Mo
 	if err := checkIDs(ids.Image, id); err != nil {
 		return nil, err
 	}
-	var change image.ImageChange
+	var change image.Change
 	if in.Description != nil {
 		change.Description = new(model.Val(in.Description.Value))
 	}
@@ -100,7 +100,7 @@ func (s *Server) modifyImageAttribute(ctx context.Context, c *Call, in *model.Mo
 }
 
 // permissions reads changes to launch permissions, which requests can specify in two ways.
-func permissions(change *image.ImageChange, in *model.ModifyImageAttributeRequest) error {
+func permissions(change *image.Change, in *model.ModifyImageAttributeRequest) error {
 	var add, remove []model.LaunchPermission
 	if p := in.LaunchPermission; p != nil {
 		add, remove = p.Add, p.Remove

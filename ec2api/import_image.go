@@ -43,7 +43,7 @@ func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImage
 	var err error
 	task := image.ImportInput{
 		Token: c.Token(), Description: model.Val(in.Description), Architecture: model.Val(in.Architecture), Platform: "Linux",
-		BootMode: model.Val(in.BootMode), Location: locations[0], More: locations[1:],
+		BootMode: model.Val(in.BootMode), Location: locations[0], OtherLocations: locations[1:],
 	}
 	if task.Tags, err = tagsFor(in.TagSpecifications, "import-image-task"); err != nil {
 		return nil, err

@@ -185,7 +185,7 @@ func encodeReason(i *records.Instance) *model.StateReason {
 
 func encodeDisks(i *records.Instance) []model.InstanceBlockDeviceMapping {
 	out := []model.InstanceBlockDeviceMapping{}
-	if i.State == records.Terminated || i.State == records.Pending && !i.Ran {
+	if i.State == records.Terminated || i.State == records.Pending && !i.HasRun {
 		return out
 	}
 	for _, d := range i.Disks {
@@ -214,7 +214,7 @@ func (s *Server) encodeCPU(i *records.Instance) *model.CpuOptions {
 func encodeMetadataOptions(i *records.Instance) *model.InstanceMetadataOptionsResponse {
 	m := &i.Metadata
 	state := "applied"
-	if i.State == records.Pending && !i.Ran || i.State == records.Terminated { // EC2 returns "pending" in both cases
+	if i.State == records.Pending && !i.HasRun || i.State == records.Terminated { // EC2 returns "pending" in both cases
 		state = "pending"
 	}
 	return &model.InstanceMetadataOptionsResponse{

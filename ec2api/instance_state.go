@@ -184,10 +184,10 @@ func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.
 
 // encodeEvents returns the scheduled event of an instance whose host is drained or gone.
 func encodeEvents(i *records.Instance, h *records.Host) []model.InstanceStatusEvent {
-	code, text, at := "system-maintenance", "The instance moves to another host. It is restarted if it cannot move while it runs.", h.Drained
+	code, text, at := "system-maintenance", "The instance moves to another host. It is restarted if it cannot move while it runs.", h.DrainedAt
 	switch {
 	case h.Removed && h.State == records.HostLost && i.State != records.Terminated:
-		code, text, at = "instance-stop", "The host of the instance was lost for good.", h.Lost
+		code, text, at = "instance-stop", "The host of the instance was lost for good.", h.LostAt
 	case i.Restart:
 		code, text = "system-reboot", "The instance is restarted on another host."
 	case !h.Draining || i.State != records.Running:
@@ -206,7 +206,7 @@ func (s *Server) encodeStatus(i *records.Instance, h records.Host, now time.Time
 			summary, detail = "initializing", "initializing"
 		}
 		if h.State == records.HostLost {
-			summary, detail, since = "impaired", "failed", new(records.Time(h.Lost))
+			summary, detail, since = "impaired", "failed", new(records.Time(h.LostAt))
 		}
 	}
 	check := func() *model.InstanceStatusSummary {

@@ -82,7 +82,7 @@ func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSn
 	if err != nil {
 		return nil, err
 	}
-	all, _, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.SnapshotInput{Volume: id, Description: model.Val(in.Description), Tags: tagged})
+	all, _, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.CreateInput{Volume: id, Description: model.Val(in.Description), Tags: tagged})
 	if err != nil {
 		return nil, err
 	}
@@ -99,7 +99,7 @@ func (s *Server) createSnapshots(ctx context.Context, c *Call, in *model.CreateS
 	if err != nil {
 		return nil, err
 	}
-	all, tagged, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.SnapshotInput{
+	all, tagged, err := s.cfg.Snapshots.CreateSnapshots(ctx, c.Account(), &snapshot.CreateInput{
 		Instance: *of.InstanceId, NoRoot: model.Val(of.ExcludeBootVolume), Exclude: of.ExcludeDataVolumeIds, CopyTags: in.CopyTagsFromSource != nil,
 		Description: model.Val(in.Description), Tags: given,
 	})

@@ -56,7 +56,7 @@ func (s *Server) modifySnapshotAttribute(ctx context.Context, c *Call, in *model
 		}
 		return out
 	}
-	var to image.ImageChange
+	var to image.Change
 	asked := model.Val(in.CreateVolumePermission)
 	err := permissions(&to, &model.ModifyImageAttributeRequest{
 		LaunchPermission: &model.LaunchPermissionModifications{Add: convert(asked.Add), Remove: convert(asked.Remove)},

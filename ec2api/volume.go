@@ -35,7 +35,7 @@ func (s *Server) encodeVolume(v *compute.VolumeDescription) model.Volume {
 		VolumeId: new(v.ID), Size: new(v.SizeGiB), SnapshotId: new(v.Snapshot), AvailabilityZone: new(v.Zone),
 		AvailabilityZoneId: new(s.network.ZoneID(v.Zone)), State: new(v.State()), Operator: ownOperator(),
 		CreateTime: new(records.Time(v.Created)), VolumeType: new(v.Type), Encrypted: new(v.Key.Encrypted()), KmsKeyId: orNil(v.Key.ARN), MultiAttachEnabled: new(v.MultiAttach),
-		Tags: encodeTags(v.Tags), Attachments: []model.VolumeAttachment{}, VolumeInitializationRate: countOrNil(v.Rate),
+		Tags: encodeTags(v.Tags), Attachments: []model.VolumeAttachment{}, VolumeInitializationRate: countOrNil(v.FillRate),
 	}
 	if v.IOPS != 0 {
 		out.Iops = new(v.IOPS)
@@ -43,7 +43,7 @@ func (s *Server) encodeVolume(v *compute.VolumeDescription) model.Volume {
 	if v.Throughput != 0 {
 		out.Throughput = new(v.Throughput)
 	}
-	if v.Fast {
+	if v.FastRestored {
 		out.FastRestored = new(true)
 	}
 	for _, instance := range slices.Sorted(maps.Keys(v.Disks)) {
@@ -122,7 +122,7 @@ func (s *Server) encodeVolumeStatus(v *records.Volume) model.VolumeStatusItem {
 	if v.Filling || v.Creating {
 		initialization = "initializing"
 		out.InitializationStatusDetails = &model.InitializationStatusDetails{InitializationType: new("default"), Progress: new(int64(v.FilledPercent))}
-		if v.Rate > 0 {
+		if v.FillRate > 0 {
 			out.InitializationStatusDetails.InitializationType = new("provisioned-rate")
 		}
 	}
@@ -255,7 +255,7 @@ func (s *Server) enableVolumeIO(ctx context.Context, c *Call, in *model.EnableVo
 }
 
 func encodeModification(v *records.Volume) model.VolumeModification {
-	m := &v.Change
+	m := &v.Modification
 	out := model.VolumeModification{
 		VolumeId: new(v.ID), ModificationState: new("completed"), Progress: new(int64(100)), StartTime: timeOrNil(m.Started), EndTime: timeOrNil(m.Ended),
 		OriginalSize: new(m.SizeGiB), OriginalVolumeType: new(m.Type), OriginalIops: countOrNil(m.IOPS), OriginalThroughput: countOrNil(m.Throughput),
@@ -305,7 +305,7 @@ func (s *Server) describeVolumesModifications(ctx context.Context, c *Call, in *
 	}
 	items := []model.VolumeModification{}
 	for _, v := range all {
-		if v.Change.Number > 0 {
+		if v.Modification.Number > 0 {
 			items = append(items, encodeModification(v.Volume))
 		}
 	}

@@ -115,7 +115,7 @@ func newHost(t *testing.T, parallel int) *host {
 	h.must(err)
 	t.Cleanup(h.compute.Close)
 	parts := []image.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
-	img, err := h.compute.Images.AddImage(ctx, h.who.AccountID, image.ImageSpec{Name: "image"}, func() (image.Part, error) {
+	img, err := h.compute.Images.AddImage(ctx, h.who.AccountID, image.Spec{Name: "image"}, func() (image.Part, error) {
 		if len(parts) == 0 {
 			return image.Part{}, io.EOF
 		}

@@ -144,7 +144,7 @@ func frozen(hv hypervisor.Driver, id string) bool {
 var errTaken = errors.New("agent: the instance may no longer run on this host")
 
 func (k *kernelFence) mayRun(ctx context.Context, id string) error {
-	i, err := k.cfg.Compute.Hosting.Get(ctx, k.cfg.Host, id)
+	i, err := k.cfg.Compute.Hosting.InstanceOn(ctx, k.cfg.Host, id)
 	if err == nil && (i == nil || i.State == records.Stopped) {
 		return errTaken
 	}

@@ -19,7 +19,7 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 	}
 	h := records.Host{
 		ID: cfg.Host, Zones: cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: cfg.Kind, State: records.HostUp,
-		VCPUs: cfg.VCPUs, MemoryMiB: cfg.MemoryMiB, BootID: bootID(), Address: cfg.Address(), Further: furtherAddresses(cfg),
+		VCPUs: cfg.VCPUs, MemoryMiB: cfg.MemoryMiB, BootID: bootID(), Address: cfg.Address(), OtherAddresses: furtherAddresses(cfg),
 	}
 	if h.VCPUs == 0 {
 		h.VCPUs = int64(float64(have.VCPUs) * cfg.Overcommit)
@@ -58,10 +58,10 @@ const maxFurther = 1024
 // storeAddresses brings the addresses in the record of this host up to date.
 func storeAddresses(ctx context.Context, cfg *Config, h records.Host) error {
 	address, further := cfg.Address(), furtherAddresses(cfg)
-	if h.Address == address && slices.Equal(h.Further, further) {
+	if h.Address == address && slices.Equal(h.OtherAddresses, further) {
 		return nil
 	}
-	h.Address, h.Further = address, further
+	h.Address, h.OtherAddresses = address, further
 	_, err := cfg.Compute.Hosting.SetHost(ctx, h)
 	return err
 }

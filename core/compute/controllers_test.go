@@ -43,7 +43,7 @@ func TestCreateSnapshotsReturnsWithTheCommitOfTheFreeze(t *testing.T) {
 		results := make(chan error, 2)
 		for range 2 { // the second call has to wait for the first freeze before it can commit
 			go func() {
-				_, _, err := c.services.Snapshots.CreateSnapshots(ctx, v.Account, &snapshot.SnapshotInput{Volume: v.ID})
+				_, _, err := c.services.Snapshots.CreateSnapshots(ctx, v.Account, &snapshot.CreateInput{Volume: v.ID})
 				results <- err
 			}()
 		}
@@ -64,7 +64,7 @@ func TestSnapshotFailsIfTheHostDoesNotFreezeTheVolume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, 2, 1024, records.DefaultQuotas())
 		v := c.emptyVolume(t)
-		all, _, err := c.services.Snapshots.CreateSnapshots(t.Context(), v.Account, &snapshot.SnapshotInput{Volume: v.ID})
+		all, _, err := c.services.Snapshots.CreateSnapshots(t.Context(), v.Account, &snapshot.CreateInput{Volume: v.ID})
 		if errs.KindOf(err) != errs.Unavailable {
 			t.Fatalf("creating a snapshot without a host that responds returned %v, want the kind Unavailable", err)
 		}

@@ -133,7 +133,7 @@ func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
 		t.Fatal(err)
 	}
 	parts := []image.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
-	img, err := c.services.Images.AddImage(ctx, c.who.AccountID, image.ImageSpec{Name: "image"}, func() (image.Part, error) {
+	img, err := c.services.Images.AddImage(ctx, c.who.AccountID, image.Spec{Name: "image"}, func() (image.Part, error) {
 		if len(parts) == 0 {
 			return image.Part{}, io.EOF
 		}

@@ -54,7 +54,7 @@ func TestSeveralVolumesOfSnapshots(t *testing.T) {
 	if err := c.services.Snapshots.CompleteSnapshot(ctx, p.Account, p.ID, 0, nil); err != nil {
 		t.Fatal(err)
 	}
-	img, err := c.services.Images.RegisterSnapshots(ctx, p.Account, image.ImageSpec{Name: "twice"}, []compute.DiskRequest{{Device: "/dev/sda1", Snapshot: p.ID}, {Device: "/dev/sdf", Snapshot: p.ID}})
+	img, err := c.services.Images.RegisterSnapshots(ctx, p.Account, image.Spec{Name: "twice"}, []compute.DiskRequest{{Device: "/dev/sda1", Snapshot: p.ID}, {Device: "/dev/sdf", Snapshot: p.ID}})
 	if err != nil {
 		t.Fatal(err)
 	}

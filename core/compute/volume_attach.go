@@ -58,7 +58,7 @@ func checkAttach(i *records.Instance, d *records.Volume, device string) error {
 		return errs.New(errs.Conflict, records.VolumeInUse, "%s is already attached to an instance", d.ID).On(d.ID)
 	case !d.Usable(), d.Unfrozen() != nil && d.Unfrozen().WhenOff: // the latter: its instance has just ended
 		return errs.New(errs.Conflict, records.WrongState, "%s is not 'available'.", d.ID).On(d.ID)
-	case d.MultiAttach && len(d.Pending) > 0:
+	case d.MultiAttach && len(d.PendingSnapshots) > 0:
 		return errs.New(errs.Conflict, records.WrongState, "The Multi-Attach volume '%s' can be attached once its snapshot is completed.", d.ID).On(d.ID)
 	case d.MultiAttach && shortName(device) == shortName(i.RootName):
 		return records.InvalidCombinationf("A Multi-Attach volume cannot be a root volume.")

@@ -100,7 +100,7 @@ func (s *Service) newVolume(ctx context.Context, tx *records.Tx, who iam.Princip
 	d = &records.Volume{ID: ids.New(ids.Volume), Account: tx.Account, SizeGiB: *r.SizeGiB, Type: cmp.Or(r.Type, records.DefaultVolumeType), Created: records.Millis(tx.Now)}
 	d.Snapshot = r.Snapshot
 	setPerformance(d, r)
-	set(&d.Rate, r.Rate)
+	set(&d.FillRate, r.Rate)
 	switch from := r.Source; {
 	case from == nil:
 	case from.IsImportedDisk():
@@ -187,7 +187,7 @@ func (s *Service) ModifyVolume(ctx context.Context, account, id string, r DiskRe
 				return records.InvalidValuef("A root volume cannot be of the type %s.", r.Type)
 			}
 		}
-		d.Change = records.Modification{Number: d.Change.Number + 1, Started: records.Millis(tx.Now), SizeGiB: d.SizeGiB, Type: d.Type, IOPS: d.IOPS, Throughput: d.Throughput}
+		d.Modification = records.Modification{Number: d.Modification.Number + 1, Started: records.Millis(tx.Now), SizeGiB: d.SizeGiB, Type: d.Type, IOPS: d.IOPS, Throughput: d.Throughput}
 		d.SizeGiB, d.Type = *to.SizeGiB, to.Type
 		setPerformance(d, &to)
 		return checkMultiAttach(d)
@@ -206,12 +206,12 @@ func (s *Service) SetAutoEnableIO(ctx context.Context, account, id string, on bo
 // useFastRestore lays a new volume on its host's copy of its snapshot, if there is one. A volume that is to be encrypted gets
 // blocks of its own.
 func useFastRestore(tx *records.Tx, d *records.Volume) error {
-	if d.From.Snapshot == "" || d.MultiAttach || d.Rate != 0 || d.Key.Encrypted() {
+	if d.From.Snapshot == "" || d.MultiAttach || d.FillRate != 0 || d.Key.Encrypted() {
 		return nil
 	}
 	return records.Scan(tx.View, records.FastRestorePrefix+d.Account+d.From.Snapshot, func(_ []byte, f *records.FastRestore) error {
 		if f.Zone == d.Zone && f.Host == d.Host && f.Enabled != 0 {
-			d.Overlay, d.Fast = true, true
+			d.Overlay, d.FastRestored = true, true
 		}
 		return nil
 	})

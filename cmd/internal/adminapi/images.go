@@ -89,7 +89,7 @@ func (h *handler) createImage(ctx context.Context, n NewImage, next func() (stri
 			return shownImage(img), err
 		}
 	}
-	spec := image.ImageSpec{
+	spec := image.Spec{
 		Name: n.Name, Description: n.Description, Architecture: n.Architecture, BootMode: n.BootMode, Cmdline: n.Cmdline, Public: n.Public,
 		Alias: n.Alias, ENA: true,
 	}

@@ -41,7 +41,7 @@ const pollEvery = 500 * time.Millisecond
 var errNotWaiting = errs.New(errs.Invalid, "", "The guest did not write %q to its console within %v", warmLine, warmLimit)
 
 func (s *Store) warmDirOf(img *records.Image) string {
-	return filepath.Join(s.cfg.Dir.Warm(), img.ID, strconv.FormatInt(img.FastLaunch.Asked, 10))
+	return filepath.Join(s.cfg.Dir.Warm(), img.ID, strconv.FormatInt(img.FastLaunch.RequestedAt, 10))
 }
 
 func (s *Store) listWarm() (images []string, err error) {
@@ -112,7 +112,7 @@ func (s *Store) awaitWarm(ctx context.Context, img *records.Image, console strin
 		if err != nil || bytes.Contains(output, []byte(warmLine)) {
 			return err
 		}
-		if now, _, err := s.cfg.Images.WarmImage(ctx, img.ID); err == nil && (now == nil || now.FastLaunch.Asked != img.FastLaunch.Asked) {
+		if now, _, err := s.cfg.Images.WarmImage(ctx, img.ID); err == nil && (now == nil || now.FastLaunch.RequestedAt != img.FastLaunch.RequestedAt) {
 			return errors.New("the request was withdrawn")
 		}
 	}

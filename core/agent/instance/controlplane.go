@@ -12,11 +12,11 @@ type Hosting interface {
 	Delay(ctx context.Context, account, id string, boot uint32, text string) error
 	FailMove(ctx context.Context, seen *records.Instance, why string) error
 	FinishMove(ctx context.Context, seen *records.Instance) error
-	Get(ctx context.Context, host, id string) (*records.Instance, error)
+	InstanceOn(ctx context.Context, host, id string) (*records.Instance, error)
 	HostBooted(ctx context.Context, id, bootID string) error
 	Incoming(ctx context.Context, host, id string) (*records.Instance, error)
 	InstancesOn(ctx context.Context, host string) ([]*records.Instance, error)
-	Outlives(ctx context.Context, d *records.Volume) (bool, error)
+	OutlivesInstance(ctx context.Context, d *records.Volume) (bool, error)
 	Report(ctx context.Context, account, id string, observation records.Observation) error
 	ReportAttachment(ctx context.Context, account, instance string, seen records.Disk, has bool) error
 	RetryMove(ctx context.Context, seen *records.Instance) error

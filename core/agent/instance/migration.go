@@ -111,7 +111,7 @@ func (c *Controller) takeBack(ctx context.Context, seen *records.Instance) (*rec
 	if err := c.cfg.Hosting.RetryMove(ctx, seen); err != nil {
 		return nil, err
 	}
-	i, err := c.cfg.Hosting.Get(ctx, c.cfg.Host, seen.ID)
+	i, err := c.cfg.Hosting.InstanceOn(ctx, c.cfg.Host, seen.ID)
 	if err != nil || i == nil || seen.State != records.Running || i.Boot != seen.Boot {
 		return i, err
 	}

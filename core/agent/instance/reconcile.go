@@ -55,7 +55,7 @@ func (c *Controller) reconcileAndReport(ctx context.Context, key ID) (controller
 	if err == nil || ctx.Err() != nil || !hostfs.IsInstanceID(id) {
 		return controller.Result{}, err
 	}
-	i, reportErr := c.cfg.Hosting.Get(ctx, c.cfg.Host, id)
+	i, reportErr := c.cfg.Hosting.InstanceOn(ctx, c.cfg.Host, id)
 	if reportErr == nil && i != nil && i.State == records.Pending {
 		reportErr = c.cfg.Hosting.Delay(ctx, i.Account, id, i.Boot, UserMessage(err)+"; it is tried again")
 	}
@@ -216,7 +216,7 @@ func (c *Controller) waitFor(ctx context.Context, i *records.Instance, other fun
 	defer cancel()
 	go func() {
 		for controller.Sleep(waiting, pollEvery) {
-			now, err := c.cfg.Hosting.Get(waiting, c.cfg.Host, i.ID)
+			now, err := c.cfg.Hosting.InstanceOn(waiting, c.cfg.Host, i.ID)
 			if err == nil && (now == nil || other(now)) {
 				cancel()
 			}

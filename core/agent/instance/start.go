@@ -105,7 +105,7 @@ func (c *Controller) acquireStartSlot(ctx context.Context, i *records.Instance) 
 	if err != nil || !waited && !fetch {
 		return i, err
 	}
-	now, err := c.cfg.Hosting.Get(ctx, c.cfg.Host, i.ID)
+	now, err := c.cfg.Hosting.InstanceOn(ctx, c.cfg.Host, i.ID)
 	if err != nil || now == nil || now.Desired != records.Running || now.Boot != i.Boot {
 		return nil, err
 	}

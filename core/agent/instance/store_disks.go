@@ -67,7 +67,7 @@ func (st *Store) releaseVolumes(ctx context.Context, i *records.Instance) error 
 		v, err := st.cfg.Hosting.Volume(ctx, i.Account, d.Volume)
 		keep := !d.Delete
 		if err == nil && !keep {
-			keep, err = st.cfg.Hosting.Outlives(ctx, v)
+			keep, err = st.cfg.Hosting.OutlivesInstance(ctx, v)
 		}
 		switch {
 		case err != nil, v.Host != st.cfg.Host:

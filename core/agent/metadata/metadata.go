@@ -22,7 +22,7 @@ import (
 
 // Instances reads the records of the instances on a host. *hosting.Service implements it.
 type Instances interface {
-	Get(ctx context.Context, host, id string) (*records.Instance, error)
+	InstanceOn(ctx context.Context, host, id string) (*records.Instance, error)
 }
 
 // Config holds what a Source needs.
@@ -50,7 +50,7 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 	if e == nil || e.VPC != vpc || e.Attachment == nil {
 		return nil, imds.ErrNotFound
 	}
-	i, err := src.cfg.Instances.Get(ctx, src.cfg.Host, e.Attachment.Instance)
+	i, err := src.cfg.Instances.InstanceOn(ctx, src.cfg.Host, e.Attachment.Instance)
 	if err != nil {
 		return nil, err
 	}

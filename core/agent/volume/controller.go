@@ -129,7 +129,7 @@ func (c *Controller) reconcileVolume(ctx context.Context, id string) error {
 	switch {
 	case err != nil || v == nil:
 		return err
-	case v.Deleting && len(v.Pending) == 0:
+	case v.Deleting && len(v.PendingSnapshots) == 0:
 		if err := c.Remove(ctx, id); err != nil {
 			return err
 		}

@@ -50,7 +50,7 @@ func (c *Controller) reconcileMirror(ctx context.Context, id string) error {
 	if v.Mirrored {
 		err = c.SyncMirror(ctx, v)
 	}
-	if err == nil && v.Moving && len(v.Pending) == 0 {
+	if err == nil && v.Moving && len(v.PendingSnapshots) == 0 {
 		err = c.handOver(ctx, v)
 	}
 	if err != nil {
@@ -96,7 +96,7 @@ func (c *Controller) handOver(ctx context.Context, v *records.Volume) error {
 // CheckIdle returns ErrBusy if a volume has work that must end before its instance migrates.
 func (c *Controller) CheckIdle(ctx context.Context, account, id string) error {
 	v, err := c.reporter.own(ctx, account, id)
-	if errors.Is(err, ErrElsewhere) || err == nil && (len(v.Pending) > 0 || v.Modifying()) {
+	if errors.Is(err, ErrElsewhere) || err == nil && (len(v.PendingSnapshots) > 0 || v.Modifying()) {
 		return ErrBusy
 	}
 	return err

@@ -77,7 +77,7 @@ func (c *Controller) AwaitsShutdown(ctx context.Context, i *records.Instance) (b
 // there is none, it fills the volume.
 func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	v, err := c.cfg.Compute.Hosting.VolumeWithWork(ctx, c.cfg.Host, id)
-	if err != nil || v == nil || v.Unfrozen() != nil || len(v.Pending) == 0 && (v.Deleting || v.Moving) {
+	if err != nil || v == nil || v.Unfrozen() != nil || len(v.PendingSnapshots) == 0 && (v.Deleting || v.Moving) {
 		return err
 	}
 	if v.LayerState() == records.LayersIdle {
@@ -95,9 +95,9 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	case v.LayerState() == records.LayersMerging: // after a problem the layers stay until the next snapshot
 		return c.cfg.Compute.Hosting.VolumeMerged(ctx, v)
 	case problem != "":
-		return c.cfg.Compute.Snapshots.FailSnapshot(ctx, v.Pending[0].Snapshot, problem)
+		return c.cfg.Compute.Snapshots.FailSnapshot(ctx, v.PendingSnapshots[0].Snapshot, problem)
 	}
-	return c.cfg.Files.storeSnapshot(ctx, s, v.Pending[0])
+	return c.cfg.Files.storeSnapshot(ctx, s, v.PendingSnapshots[0])
 }
 
 // merge merges the frozen layers that no pending snapshot needs into the lowest, and returns what is left. It gives way

@@ -49,8 +49,8 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error
 	}
 	data, next := make([]byte, chunk.Size), time.Now()
 	err = image.Fill(ctx, s.disk(len(s.paths)-1), chunk.Size, r.Blocks(ctx, 0), func(block int64) ([]byte, error) {
-		if s.Rate > 0 {
-			next = next.Add(time.Second * chunk.Size / time.Duration(s.Rate<<20))
+		if s.FillRate > 0 {
+			next = next.Add(time.Second * chunk.Size / time.Duration(s.FillRate<<20))
 			controller.Sleep(ctx, time.Until(next))
 		}
 		progress(int(100 * block * chunk.Size / r.Size()))
@@ -67,7 +67,7 @@ func (st *Store) pull(ctx context.Context, s *stack, progress func(percent int))
 	if filled, err := st.reportPulled(ctx, s); filled || err != nil {
 		return err
 	}
-	err := st.cfg.Hypervisor.PullDisk(ctx, s.Instance, vm.DiskSerial(s.ID), s.Rate, func(percent int) {
+	err := st.cfg.Hypervisor.PullDisk(ctx, s.Instance, vm.DiskSerial(s.ID), s.FillRate, func(percent int) {
 		// What the guest reads is copied too. Where that needs a new table, qemu syncs the layer, and the guest would
 		// wait for all that was pulled until then.
 		if err := hostfs.Sync(s.paths[0]); err != nil {

@@ -50,13 +50,13 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) 
 	// Layers are merged from the bottom up. So if the one that the last snapshot began is there, the layers from that
 	// one on hold all that was written since.
 	parent := ""
-	if s.Last.Layer > s.Bottom && slices.Contains(s.numbers, s.Last.Layer) {
-		parent = s.Last.Snapshot
+	if s.LastSnapshot.Layer > s.Bottom && slices.Contains(s.numbers, s.LastSnapshot.Layer) {
+		parent = s.LastSnapshot.Snapshot
 	}
 	err := st.reporter.uploadSnapshot(ctx, f.Snapshot, parent, func(changed bool) (b chunk.Source, err error) {
 		layers := 0
 		if changed {
-			layers = s.from(s.Last.Layer) - s.from(f.Layer)
+			layers = s.from(s.LastSnapshot.Layer) - s.from(f.Layer)
 		}
 		if b.List, err = image.Blocks(ctx, d, chunk.Size, layers); err == nil {
 			b.Disk, err = s.openFrozen(ctx, d)
@@ -82,7 +82,7 @@ func (st *Store) mergeStep(ctx context.Context, s *stack) (done bool, err error)
 		}
 	}
 	at := len(s.numbers) - 2
-	if at < 1 || s.Unfrozen() != nil || len(s.Pending) > 0 && s.numbers[at] >= s.Last.Layer {
+	if at < 1 || s.Unfrozen() != nil || len(s.PendingSnapshots) > 0 && s.numbers[at] >= s.LastSnapshot.Layer {
 		return true, nil
 	}
 	used, err := st.inUse(ctx, s, 0)

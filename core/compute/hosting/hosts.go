@@ -33,7 +33,7 @@ func (s *Service) SetHost(ctx context.Context, h records.Host) (before records.H
 			return err
 		}
 		h := h
-		h.Cordoned, h.Draining, h.Removed, h.Drained, h.Lost = before.Cordoned, before.Draining, before.Removed, before.Drained, before.Lost
+		h.Cordoned, h.Draining, h.Removed, h.DrainedAt, h.LostAt = before.Cordoned, before.Draining, before.Removed, before.DrainedAt, before.LostAt
 		h.BootID = cmp.Or(before.BootID, h.BootID)
 		if before.State == records.HostLost {
 			h.State = records.HostLost
@@ -79,7 +79,7 @@ func (s *Service) CordonHost(ctx context.Context, id string, closed bool) error 
 func (s *Service) DrainHost(ctx context.Context, id string, again bool) error {
 	return s.changeHost(ctx, id, func(h *records.Host) {
 		if again || !h.Draining {
-			h.Cordoned, h.Draining, h.Drained = true, true, max(records.Millis(time.Now()), h.Drained+1)
+			h.Cordoned, h.Draining, h.DrainedAt = true, true, max(records.Millis(time.Now()), h.DrainedAt+1)
 		}
 	})
 }

@@ -73,7 +73,7 @@ func (m *leaseMonitor) reconcile(ctx context.Context, _ controller.Singleton) (c
 		if h.Lease == 0 && !h.Removed || h.Expired || m.silent[h.ID] < h.Lease+h.Lease/4 {
 			continue
 		}
-		h.State, h.Problem, h.Lost = records.HostLost, "", max(records.Millis(m.checked), h.Lost+1)
+		h.State, h.Problem, h.LostAt = records.HostLost, "", max(records.Millis(m.checked), h.LostAt+1)
 		var b kv.Batch
 		h.RequireUnchanged(&b)
 		b.Put(records.HostRow(h.ID), records.Schema.Encode(&h.Host))
@@ -93,7 +93,7 @@ func (m *leaseMonitor) reconcile(ctx context.Context, _ controller.Singleton) (c
 // since: a host that was lost must first end the machines that were taken from it.
 func (s *Service) SetHostState(ctx context.Context, observed *records.HostUsage, problem string) error {
 	return s.changeHost(ctx, observed.ID, func(h *records.Host) {
-		if observed.Expired || h.Lost != observed.Lost {
+		if observed.Expired || h.LostAt != observed.LostAt {
 			return
 		}
 		if h.State, h.Problem = records.HostUp, problem; problem != "" {

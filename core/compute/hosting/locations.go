@@ -37,7 +37,7 @@ func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Lo
 			if h.Address == "" {
 				return "", err
 			}
-			return strings.Join(append([]string{h.Address}, h.Further...), " "), err
+			return strings.Join(append([]string{h.Address}, h.OtherAddresses...), " "), err
 		}),
 		l.memory(records.InstancePrefix, records.AccountIDLength, l.hosts, func(row []byte) (string, error) {
 			var i records.Instance
@@ -127,7 +127,7 @@ func (l *Locations) Version() uint64 {
 	return l.version
 }
 
-// Addresses returns the addresses of each host that has any: Host.Address, then Host.Further.
+// Addresses returns the addresses of each host that has any: Host.Address, then Host.OtherAddresses.
 func (l *Locations) Addresses() map[string][]string {
 	l.mu.Lock()
 	defer l.mu.Unlock()

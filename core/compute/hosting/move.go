@@ -40,7 +40,7 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 	staying := slices.DeleteFunc(slices.Clone(all), func(i *records.Instance) bool { return i.MoveTo != "" })
 	moving := len(all) - len(staying)
 	for _, i := range staying {
-		if moving >= maxMoves || i.FailedDrain == h.Drained {
+		if moving >= maxMoves || i.FailedDrain == h.DrainedAt {
 			continue
 		}
 		err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
@@ -93,7 +93,7 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 			return true, placement.CancelMove(tx, i)
 		}
 		if i.State != records.Running || !from.Draining {
-			i.FailedDrain = from.Drained
+			i.FailedDrain = from.DrainedAt
 			return true, placement.CancelMove(tx, i)
 		}
 		i.Enter(records.Stopping, tx.Now)

@@ -53,7 +53,7 @@ func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) err
 		if err != nil {
 			return false, err
 		}
-		if d.PlacementEpoch != observed.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync || d.Deleting || len(d.Pending) > 0 || hosts[d.MirrorHost].State != records.HostUp {
+		if d.PlacementEpoch != observed.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync || d.Deleting || len(d.PendingSnapshots) > 0 || hosts[d.MirrorHost].State != records.HostUp {
 			return false, records.HostsChangedError(d)
 		}
 		i, err := tx.InstanceOf(d)
@@ -117,7 +117,7 @@ func (s *Service) RescueVolumes(ctx context.Context) error {
 // abandonVolume does for a volume what its host will never do.
 func (s *Service) abandonVolume(ctx context.Context, observed *records.Volume) error {
 	const problem = "The host of the volume was lost for good"
-	for _, f := range observed.Pending {
+	for _, f := range observed.PendingSnapshots {
 		if err := s.snapshots.FailSnapshot(ctx, f.Snapshot, problem); err != nil {
 			return err
 		}

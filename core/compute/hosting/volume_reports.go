@@ -149,8 +149,8 @@ func (s *Service) NextLayer(ctx context.Context, observed *records.Volume) (n ui
 // VolumeModified records that the modification in observed is in force.
 func (s *Service) VolumeModified(ctx context.Context, observed *records.Volume) error {
 	return s.reportVolume(ctx, observed, func(tx *records.Tx, d *records.Volume) error {
-		if d.Change.Number == observed.Change.Number {
-			d.Change.Ended = records.Millis(tx.Now)
+		if d.Modification.Number == observed.Modification.Number {
+			d.Modification.Ended = records.Millis(tx.Now)
 		}
 		return nil
 	})
@@ -209,8 +209,8 @@ func (s *Service) VolumeDeleted(ctx context.Context, host, id string) error {
 	})
 }
 
-// Outlives reports whether the files of a volume with DeleteOnTermination may be needed after its instance has ended.
-func (s *Service) Outlives(ctx context.Context, d *records.Volume) (bool, error) {
+// OutlivesInstance reports whether the files of a volume with DeleteOnTermination may be needed after its instance has ended.
+func (s *Service) OutlivesInstance(ctx context.Context, d *records.Volume) (bool, error) {
 	days := 0
 	err := s.store.View(ctx, func(v kv.View) (err error) {
 		days, err = records.RetentionDays(v, d.Account, d.ID)

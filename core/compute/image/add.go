@@ -21,8 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ImageSpec says what image to make.
-type ImageSpec struct {
+// Spec says what image to make.
+type Spec struct {
 	Name         string
 	Description  string
 	Architecture string // empty means x86_64
@@ -40,7 +40,7 @@ type ImageSpec struct {
 }
 
 // check validates the fields and fills in defaults.
-func (sp *ImageSpec) check() error {
+func (sp *Spec) check() error {
 	if err := checkImageName(sp.Name); err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (sp *ImageSpec) check() error {
 	return nil
 }
 
-func (sp *ImageSpec) image(account string, now time.Time) *records.Image {
+func (sp *Spec) image(account string, now time.Time) *records.Image {
 	return &records.Image{
 		ID: ids.New(ids.Image), Account: account, Name: sp.Name, Description: sp.Description, Architecture: sp.Architecture,
 		State: records.ImagePending, Created: records.Millis(now), RootName: sp.RootName, Snapshot: ids.New(ids.Snapshot), SizeGiB: sp.SizeGiB,
@@ -89,7 +89,7 @@ type Part struct {
 // AddImage makes an image of the parts that next returns, until next returns io.EOF. If there is a kernel, with or without
 // an initrd, machines boot it directly. If there is no disk, machines get an empty root volume. The image is available
 // when AddImage returns.
-func (s *Service) AddImage(ctx context.Context, account string, sp ImageSpec, next func() (Part, error)) (*records.Image, error) {
+func (s *Service) AddImage(ctx context.Context, account string, sp Spec, next func() (Part, error)) (*records.Image, error) {
 	if err := sp.check(); err != nil {
 		return nil, err
 	}

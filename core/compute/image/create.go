@@ -89,7 +89,7 @@ func setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error
 }
 
 // RegisterSnapshots makes an image of snapshots of the account. It is available at once.
-func (s *Service) RegisterSnapshots(ctx context.Context, account string, sp ImageSpec, disks []compute.DiskRequest) (img *records.Image, err error) {
+func (s *Service) RegisterSnapshots(ctx context.Context, account string, sp Spec, disks []compute.DiskRequest) (img *records.Image, err error) {
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
@@ -127,7 +127,7 @@ type CreateImageInput struct {
 // CreateImage makes an image of an instance, from snapshots of its volumes at one instant. A running guest is shut down for
 // that instant, unless NoReboot is set. The image is pending until the snapshots are completed.
 func (s *Service) CreateImage(ctx context.Context, account string, in *CreateImageInput) (img *records.Image, err error) {
-	sp := ImageSpec{Name: in.Name, Description: in.Description, ENA: true}
+	sp := Spec{Name: in.Name, Description: in.Description, ENA: true}
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
@@ -221,7 +221,7 @@ type CopyImageInput struct {
 
 // CopyImage makes an image of copies of another one's snapshots, and returns its id.
 func (s *Service) CopyImage(ctx context.Context, who iam.Principal, in *CopyImageInput) (id string, err error) {
-	sp := ImageSpec{Name: in.Name, Description: in.Description}
+	sp := Spec{Name: in.Name, Description: in.Description}
 	if err := sp.check(); err != nil {
 		return "", err
 	}

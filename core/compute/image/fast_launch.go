@@ -48,7 +48,7 @@ func (s *Service) EnableFastLaunch(ctx context.Context, account, id, instanceTyp
 			return records.Unsupportedf("Fast launch needs an image of one volume that is not encrypted.")
 		}
 		if f, now := img.FastLaunch, records.Millis(time.Now()); f == nil || f.Type != i.Type || f.State == records.FastFailed {
-			img.FastLaunch = &records.FastLaunch{Type: i.Type, VCPUs: i.VCPUs, MemoryMiB: i.MemoryMiB, Asked: now, State: records.FastEnabling, Changed: now}
+			img.FastLaunch = &records.FastLaunch{Type: i.Type, VCPUs: i.VCPUs, MemoryMiB: i.MemoryMiB, RequestedAt: now, State: records.FastEnabling, Changed: now}
 		}
 		out = img
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
@@ -89,7 +89,7 @@ func (s *Service) WarmImage(ctx context.Context, id string) (img *records.Image,
 // ImageWarmed records that a host has warmed an image, or why it could not. It ignores a request that is out of date.
 func (s *Service) ImageWarmed(ctx context.Context, observed *records.Image, problem string) error {
 	return s.changeImage(ctx, "compute.ImageWarmed", observed.Account, observed.ID, func(_ kv.View, b *kv.Batch, img *records.Image) error {
-		if f := img.FastLaunch; f != nil && f.Asked == observed.FastLaunch.Asked {
+		if f := img.FastLaunch; f != nil && f.RequestedAt == observed.FastLaunch.RequestedAt {
 			if f.State, f.Problem, f.Changed = records.FastEnabled, problem, records.Millis(time.Now()); problem != "" {
 				f.State = records.FastFailed
 			}

@@ -150,8 +150,8 @@ func (s *Service) dropImports(v kv.View, b *kv.Batch, image string) error {
 	})
 }
 
-// ImageChange says what ModifyImageAttribute changes. Nil fields stay as they are.
-type ImageChange struct {
+// Change says what ModifyImageAttribute changes. Nil fields stay as they are.
+type Change struct {
 	Description *string
 	IMDS        *string
 	Public      *bool
@@ -160,7 +160,7 @@ type ImageChange struct {
 }
 
 // ModifyImage changes attributes of an image.
-func (s *Service) ModifyImage(ctx context.Context, account, id string, c ImageChange) error {
+func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change) error {
 	if err := snapshot.CheckAccounts(slices.Concat(c.Share, c.Unshare)); err != nil {
 		return err
 	}

@@ -22,7 +22,7 @@ const (
 )
 
 // Register makes an image of an object in S3. The image is pending until the object has been copied.
-func (s *Service) Register(ctx context.Context, who iam.Principal, sp ImageSpec, location string) (*records.Image, error) {
+func (s *Service) Register(ctx context.Context, who iam.Principal, sp Spec, location string) (*records.Image, error) {
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
@@ -54,14 +54,14 @@ func (s *Service) register(ctx context.Context, who iam.Principal, img *records.
 
 // ImportInput holds the parameters of ImportImage.
 type ImportInput struct {
-	Token        idempotency.Token
-	Description  string
-	Architecture string
-	Platform     string
-	BootMode     string
-	Location     string   // BUCKET/KEY
-	More         []string // the locations of further disks
-	Tags         tags.Set
+	Token          idempotency.Token
+	Description    string
+	Architecture   string
+	Platform       string
+	BootMode       string
+	Location       string   // BUCKET/KEY
+	OtherLocations []string // the locations of further disks
+	Tags           tags.Set
 }
 
 // Import makes an image of an object in S3. It returns the task that shows the progress.
@@ -70,7 +70,7 @@ func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput)
 		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Description: in.Description, Platform: in.Platform,
 		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: who.Lasting(),
 	}
-	sp := ImageSpec{Name: task.ID, Description: in.Description, Architecture: in.Architecture, BootMode: in.BootMode}
+	sp := Spec{Name: task.ID, Description: in.Description, Architecture: in.Architecture, BootMode: in.BootMode}
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
@@ -81,10 +81,10 @@ func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput)
 	if task.Size, err = s.readableSize(ctx, who, task.Bucket, task.Key); err != nil {
 		return nil, err
 	}
-	if len(in.More) >= compute.MaxDisks {
+	if len(in.OtherLocations) >= compute.MaxDisks {
 		return nil, records.InvalidValuef("An image has at most %d disks.", compute.MaxDisks)
 	}
-	for _, location := range in.More {
+	for _, location := range in.OtherLocations {
 		var l records.Location
 		if l.Bucket, l.Key, err = splitLocation(location); err == nil {
 			l.Size, err = s.readableSize(ctx, who, l.Bucket, l.Key)
@@ -92,7 +92,7 @@ func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput)
 		if err != nil {
 			return nil, err
 		}
-		task.More = append(task.More, l)
+		task.OtherLocations = append(task.OtherLocations, l)
 	}
 	img := sp.image(who.AccountID, time.Now())
 	task.Architecture, task.Image = sp.Architecture, img.ID

@@ -90,7 +90,7 @@ func (s *Service) RestoreImage(ctx context.Context, who iam.Principal, from reco
 	if err != nil {
 		return nil, &errs.E{Kind: errs.Invalid, Reason: "InvalidParameter", Msg: "The object is not an image that a server of this kind has stored.", Err: err}
 	}
-	sp := ImageSpec{
+	sp := Spec{
 		Name: cmp.Or(name, head.Name), Description: head.Description, Architecture: head.Architecture, RootName: head.Disks[0].Device,
 		BootMode: head.BootMode, IMDS: head.IMDS, ENA: head.ENA, SRIOV: head.SRIOV, Cmdline: head.Cmdline,
 	}

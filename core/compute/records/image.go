@@ -102,7 +102,7 @@ func (src *Source) BootFiles() map[string]*Blob {
 
 // Locations returns the objects that the task reads.
 func (t *Import) Locations() []Location {
-	return append([]Location{{Bucket: t.Bucket, Key: t.Key, Size: t.Size}}, t.More...)
+	return append([]Location{{Bucket: t.Bucket, Key: t.Key, Size: t.Size}}, t.OtherLocations...)
 }
 
 // End records the result of an import.

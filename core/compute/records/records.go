@@ -68,7 +68,7 @@ type Instance struct {
 	// The actual state.
 	State            State  `msg:"st"`
 	Host             string `msg:"ho,omitempty"` // where it runs; chosen by the commit that made the instance
-	Ran              bool   `msg:"rr,omitempty"` // was running once; before that, a failed start terminates the instance
+	HasRun           bool   `msg:"rr,omitempty"` // was running once; before that, a failed start terminates the instance
 	Rebooted         uint32 `msg:"rd,omitempty"` // how many of the reboots in Reboots are done
 	Reason           Reason `msg:"re"`
 	Changed          int64  `msg:"ch,omitempty"` // when State last changed, unix milliseconds
@@ -80,7 +80,7 @@ type Instance struct {
 	MoveTo      string    `msg:"mt,omitempty"` // the host that it is moving to
 	MoveNumber  uint32    `msg:"mu,omitempty"` // tells one move from the next
 	MoveError   string    `msg:"me,omitempty"` // why it could not move, for the operator
-	FailedDrain int64     `msg:"fd,omitempty"` // the Host.Drained of a drain that does not try it again
+	FailedDrain int64     `msg:"fd,omitempty"` // the Host.DrainedAt of a drain that does not try it again
 	Restart     bool      `msg:"rt,omitempty"` // it is stopping only to move
 }
 
@@ -182,13 +182,13 @@ type Image struct {
 
 // FastLaunch says for which machines hosts keep an image warm.
 type FastLaunch struct {
-	Type      string `msg:"t"`
-	VCPUs     int    `msg:"v"`
-	MemoryMiB int    `msg:"m"`
-	Asked     int64  `msg:"a"` // unix milliseconds; tells one request from the next
-	State     string `msg:"s"`
-	Problem   string `msg:"p,omitempty"`
-	Changed   int64  `msg:"c"`
+	Type        string `msg:"t"`
+	VCPUs       int    `msg:"v"`
+	MemoryMiB   int    `msg:"m"`
+	RequestedAt int64  `msg:"a"` // unix milliseconds; tells one request from the next
+	State       string `msg:"s"`
+	Problem     string `msg:"p,omitempty"`
+	Changed     int64  `msg:"c"`
 }
 
 // Source lists the objects of the system's bucket that a machine boots from. Instances keep a copy of it, so that they can
@@ -231,9 +231,9 @@ type Import struct {
 	Ended        int64  `msg:"en,omitempty"`
 	Principal    string `msg:"pc"` // who asked, as iam.Principal.Lasting names it; the object is read with its permissions
 
-	More      []Location `msg:"mo,omitempty"` // the objects after the first
-	Stored    []Mapping  `msg:"so,omitempty"` // of the stored image that it restores
-	Snapshots []string   `msg:"md,omitempty"` // the snapshots of its disks so far, if the image is made of snapshots
+	OtherLocations []Location `msg:"mo,omitempty"` // the objects after the first
+	Stored         []Mapping  `msg:"so,omitempty"` // of the stored image that it restores
+	Snapshots      []string   `msg:"md,omitempty"` // the snapshots of its disks so far, if the image is made of snapshots
 }
 
 // Location is an object in a user's bucket.
@@ -245,24 +245,24 @@ type Location struct {
 
 // Host is a machine that runs instances.
 type Host struct {
-	ID           string   `msg:"id"`
-	Zones        []string `msg:"az"`
-	Architecture string   `msg:"ar"`
-	Hypervisor   string   `msg:"hy"` // libvirt, test or off
-	State        string   `msg:"st"` // up, lost, or down with Problem
-	Problem      string   `msg:"pb,omitempty"`
-	VCPUs        int64    `msg:"vc"` // that instances may use in total, with overcommit
-	MemoryMiB    int64    `msg:"mm"`
-	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
-	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single machine
-	Further      []string `msg:"fa,omitempty"` // its other IPv4 addresses, which the other hosts close to their guests
+	ID             string   `msg:"id"`
+	Zones          []string `msg:"az"`
+	Architecture   string   `msg:"ar"`
+	Hypervisor     string   `msg:"hy"` // libvirt, test or off
+	State          string   `msg:"st"` // up, lost, or down with Problem
+	Problem        string   `msg:"pb,omitempty"`
+	VCPUs          int64    `msg:"vc"` // that instances may use in total, with overcommit
+	MemoryMiB      int64    `msg:"mm"`
+	BootID         string   `msg:"bi,omitempty"` // the kernel's boot ID
+	Address        string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single machine
+	OtherAddresses []string `msg:"fa,omitempty"` // its other IPv4 addresses, which the other hosts close to their guests
 
 	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
-	Cordoned bool  `msg:"co,omitempty"` // it gets no further instances
-	Draining bool  `msg:"dg,omitempty"` // and its instances leave
-	Removed  bool  `msg:"rm,omitempty"` // it never comes back
-	Drained  int64 `msg:"dt,omitempty"` // when the last drain was asked for
-	Lost     int64 `msg:"lt,omitempty"` // when its lease last ended
+	Cordoned  bool  `msg:"co,omitempty"` // it gets no further instances
+	Draining  bool  `msg:"dg,omitempty"` // and its instances leave
+	Removed   bool  `msg:"rm,omitempty"` // it never comes back
+	DrainedAt int64 `msg:"dt,omitempty"` // when the last drain was asked for
+	LostAt    int64 `msg:"lt,omitempty"` // when its lease last ended
 }
 
 // HostLease is the lease of a host. Each revision of its row is a renewal.

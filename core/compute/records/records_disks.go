@@ -33,12 +33,12 @@ type Volume struct {
 	Fill   `msg:",flatten"`
 
 	// What the host has to do, and has done. State sums these up.
-	Creating bool         `msg:"cg,omitempty"`
-	HasFiles bool         `msg:"md,omitempty"` // the volume has had files, and must not start empty if they are missing
-	Error    string       `msg:"er,omitempty"` // why the volume cannot be used
-	Deleting bool         `msg:"dl,omitempty"`
-	Recycled bool         `msg:"rc,omitempty"` // the volume is in the Recycle Bin
-	Change   Modification `msg:"mo"`
+	Creating     bool         `msg:"cg,omitempty"`
+	HasFiles     bool         `msg:"md,omitempty"` // the volume has had files, and must not start empty if they are missing
+	Error        string       `msg:"er,omitempty"` // why the volume cannot be used
+	Deleting     bool         `msg:"dl,omitempty"`
+	Recycled     bool         `msg:"rc,omitempty"` // the volume is in the Recycle Bin
+	Modification Modification `msg:"mo"`
 
 	Layers `msg:",flatten"`
 }
@@ -57,19 +57,19 @@ type Mirror struct {
 
 // Origin is the content that a volume began with: Base, From, or zeros. It never changes.
 type Origin struct {
-	Image    string  `msg:"im,omitempty"`
-	Snapshot string  `msg:"sn,omitempty"`
-	Base     Blob    `msg:"ba"` // the disk of an imported image, which is the volume's backing file
-	From     Content `msg:"fr"`
-	Overlay  bool    `msg:"ov,omitempty"` // From is not copied: the host's shared file of From is the backing file
-	Fast     bool    `msg:"fa,omitempty"` // the reason for Overlay is fast snapshot restore
+	Image        string  `msg:"im,omitempty"`
+	Snapshot     string  `msg:"sn,omitempty"`
+	Base         Blob    `msg:"ba"` // the disk of an imported image, which is the volume's backing file
+	From         Content `msg:"fr"`
+	Overlay      bool    `msg:"ov,omitempty"` // From is not copied: the host's shared file of From is the backing file
+	FastRestored bool    `msg:"fa,omitempty"` // the reason for Overlay is fast snapshot restore
 }
 
 // Fill is the progress of copying the blocks of From into a volume that can be used already. Meanwhile the volume reads
 // the missing blocks from the chunk store. See [FillState].
 type Fill struct {
 	Filling       bool   `msg:"fi,omitempty"`
-	Rate          int    `msg:"ra,omitempty"` // MiB/s; 0 means as fast as possible
+	FillRate      int    `msg:"ra,omitempty"` // MiB/s; 0 means as fast as possible
 	FilledPercent int    `msg:"fd,omitempty"`
 	FillError     string `msg:"sa,omitempty"` // why a block cannot be read
 }
@@ -77,12 +77,12 @@ type Fill struct {
 // Layers describes the files of a volume, which are numbered from the oldest to the newest, and the snapshots that need
 // them. See [LayerState].
 type Layers struct {
-	Layer    uint32   `msg:"ly,omitempty"` // the highest number that was given out
-	Top      uint32   `msg:"tp,omitempty"` // the newest layer that the host has reported
-	Bottom   uint32   `msg:"bo,omitempty"` // the lowest layer
-	Pending  []Freeze `msg:"pe,omitempty"` // the snapshots to upload, oldest first; all but the last are frozen
-	Last     Freeze   `msg:"la"`           // the last snapshot that was uploaded
-	Unmerged bool     `msg:"um,omitempty"` // there are layers that no snapshot needs
+	Layer            uint32   `msg:"ly,omitempty"` // the highest number that was given out
+	Top              uint32   `msg:"tp,omitempty"` // the newest layer that the host has reported
+	Bottom           uint32   `msg:"bo,omitempty"` // the lowest layer
+	PendingSnapshots []Freeze `msg:"pe,omitempty"` // the snapshots to upload, oldest first; all but the last are frozen
+	LastSnapshot     Freeze   `msg:"la"`           // the last snapshot that was uploaded
+	Unmerged         bool     `msg:"um,omitempty"` // there are layers that no snapshot needs
 }
 
 // Freeze is the instant of a snapshot. The snapshot holds the layers of the volume below Layer.
@@ -153,11 +153,11 @@ type Snapshot struct {
 
 // FastRestore asks the host of a zone to keep a copy of a snapshot, which new volumes then lie on.
 type FastRestore struct {
-	From    Content `msg:"fr"`
-	Zone    string  `msg:"az"`
-	Host    string  `msg:"ho"`
-	Asked   int64   `msg:"cr"`
-	Enabled int64   `msg:"en,omitempty"` // since when the host has the copy
+	From        Content `msg:"fr"`
+	Zone        string  `msg:"az"`
+	Host        string  `msg:"ho"`
+	RequestedAt int64   `msg:"cr"`
+	Enabled     int64   `msg:"en,omitempty"` // since when the host has the copy
 }
 
 // Lock keeps a snapshot from being deleted.

@@ -59,8 +59,8 @@ func TestGroupedFieldsOfAVolumeKeepTheirMeaning(t *testing.T) {
 		return d
 	}
 	d := decode("full")
-	got := []any{d.OtherInstances, d.MirrorHost, d.PlacementEpoch, d.Image, d.Snapshot, d.Rate, d.FilledPercent,
-		d.FillError, d.Layer, d.Top, d.Bottom, d.Pending[0].Layer, d.Last.Layer}
+	got := []any{d.OtherInstances, d.MirrorHost, d.PlacementEpoch, d.Image, d.Snapshot, d.FillRate, d.FilledPercent,
+		d.FillError, d.Layer, d.Top, d.Bottom, d.PendingSnapshots[0].Layer, d.LastSnapshot.Layer}
 	want := []any{[]string{"Others"}, "Second", uint32(6), "Image", "Snapshot", 10, 11,
 		"Stalled", uint32(18), uint32(19), uint32(20), uint32(21), uint32(22)}
 	if !reflect.DeepEqual(got, want) {
@@ -71,7 +71,7 @@ func TestGroupedFieldsOfAVolumeKeepTheirMeaning(t *testing.T) {
 		"InSync":   {Mirror: records.Mirror{InSync: true}},
 		"Moving":   {Mirror: records.Mirror{Moving: true}},
 		"Overlay":  {Origin: records.Origin{Overlay: true}},
-		"Fast":     {Origin: records.Origin{Fast: true}},
+		"Fast":     {Origin: records.Origin{FastRestored: true}},
 		"Filling":  {Fill: records.Fill{Filling: true}},
 		"Unmerged": {Layers: records.Layers{Unmerged: true}},
 		"Creating": {Creating: true},

@@ -193,7 +193,7 @@ func (i *Instance) Observe(now time.Time, s Observation) (changed bool) {
 			return false
 		}
 		i.Enter(Running, now)
-		i.Ran, i.Hibernated, i.Reason = true, false, Reason{} // removes the reason of a delay
+		i.HasRun, i.Hibernated, i.Reason = true, false, Reason{} // removes the reason of a delay
 		return true
 	case ObservedFenced:
 		changed, i.Fenced = !i.Fenced, true
@@ -228,7 +228,7 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 			i.dropMemory()
 		}
 		i.Enter(Stopped, now)
-		i.Ran = true
+		i.HasRun = true
 		if i.Restart {
 			fenced := i.Fenced
 			_, _ = i.Start(now) // a stopped instance can always start
@@ -255,7 +255,7 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 		i.MarkStopped(now, NewReason(ReasonInternal, cmp.Or(s.Text, "The virtual machine was destroyed from outside")))
 	case ObservedFailed:
 		why := NewReason(ReasonInternal, cmp.Or(s.Text, "The virtual machine could not be started"))
-		if !i.Ran {
+		if !i.HasRun {
 			i.shutDown(now, why, why.Code)
 			return true
 		}
@@ -270,7 +270,7 @@ func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 func (i *Instance) MarkStopped(now time.Time, why Reason) {
 	i.Desired, i.MoveTo = Stopped, ""
 	i.Reason, i.TransitionReason = why, why.Code
-	i.Ran = true
+	i.HasRun = true
 	i.Enter(Stopped, now)
 }
 

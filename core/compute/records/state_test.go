@@ -65,7 +65,7 @@ func TestObservations(t *testing.T) {
 		{"crashes", Instance{State: Running, Desired: Running, ShutdownBehavior: "terminate"}, Observation{Kind: ObservedCrashed}, Stopped, Stopped, ReasonInternal, true},
 		{"is destroyed", Instance{State: Running, Desired: Running}, Observation{Kind: ObservedDestroyed}, Stopped, Stopped, ReasonInternal, true},
 		{"never came up", Instance{State: Pending, Desired: Running}, Observation{Kind: ObservedFailed}, ShuttingDown, Terminated, ReasonInternal, true},
-		{"did not come up again", Instance{State: Pending, Desired: Running, Ran: true}, Observation{Kind: ObservedFailed}, Stopped, Stopped, ReasonInternal, true},
+		{"did not come up again", Instance{State: Pending, Desired: Running, HasRun: true}, Observation{Kind: ObservedFailed}, Stopped, Stopped, ReasonInternal, true},
 		{"stops as asked", Instance{State: Stopping, Desired: Stopped, Reason: Reason{Code: ReasonUserShutdown}}, Observation{Kind: ObservedStopped}, Stopped, Stopped, ReasonUserShutdown, true},
 		{"powers off while it stops", Instance{State: Stopping, Desired: Stopped, Reason: Reason{Code: ReasonUserShutdown}}, Observation{Kind: ObservedShutdown}, Stopped, Stopped, ReasonUserShutdown, true},
 		{"stopped already", Instance{State: Stopped, Desired: Stopped}, Observation{Kind: ObservedStopped}, Stopped, Stopped, "", false},

@@ -49,10 +49,10 @@ func (d *Volume) State() string {
 func (d *Volume) Usable() bool { return !d.Deleting && d.Error == "" && !d.Creating }
 
 // Modifying reports whether the host has yet to put a modification in force.
-func (d *Volume) Modifying() bool { return d.Change.Number > 0 && d.Change.Ended == 0 }
+func (d *Volume) Modifying() bool { return d.Modification.Number > 0 && d.Modification.Ended == 0 }
 
 // Copying reports whether the host is copying blocks to or from the volume, so that its deletion has to wait.
-func (d *Volume) Copying() bool { return d.Creating || len(d.Pending) > 0 }
+func (d *Volume) Copying() bool { return d.Creating || len(d.PendingSnapshots) > 0 }
 
 // Instances returns the instances that the volume is attached to.
 func (d *Volume) Instances() []string {

@@ -99,7 +99,7 @@ func (l *Layers) LayerState() LayerState {
 	switch {
 	case l.Unfrozen() != nil:
 		return LayersFreezing
-	case len(l.Pending) > 0:
+	case len(l.PendingSnapshots) > 0:
 		return LayersUploading
 	case l.Unmerged:
 		return LayersMerging
@@ -109,8 +109,8 @@ func (l *Layers) LayerState() LayerState {
 
 // Unfrozen returns the snapshot whose instant is yet to come, or nil.
 func (l *Layers) Unfrozen() *Freeze {
-	if n := len(l.Pending); n > 0 && len(l.Pending[n-1].Group) > 0 {
-		return &l.Pending[n-1]
+	if n := len(l.PendingSnapshots); n > 0 && len(l.PendingSnapshots[n-1].Group) > 0 {
+		return &l.PendingSnapshots[n-1]
 	}
 	return nil
 }
@@ -119,7 +119,7 @@ func (l *Layers) Unfrozen() *Freeze {
 func (l *Layers) BeginSnapshot(id string, f Freeze) {
 	l.Layer++
 	f.Snapshot, f.Layer = id, l.Layer
-	l.Pending = append(l.Pending, f)
+	l.PendingSnapshots = append(l.PendingSnapshots, f)
 }
 
 // MarkFrozen records that the volume is written in a layer from now on. It reports false, and changes nothing, if no
@@ -136,14 +136,14 @@ func (l *Layers) MarkFrozen(layer uint32) bool {
 // EndSnapshot releases the layers of a snapshot that was completed, has failed or was deleted. It reports false, and
 // changes nothing, if the snapshot is not pending.
 func (l *Layers) EndSnapshot(id string, completed bool) bool {
-	n := slices.IndexFunc(l.Pending, func(f Freeze) bool { return f.Snapshot == id })
+	n := slices.IndexFunc(l.PendingSnapshots, func(f Freeze) bool { return f.Snapshot == id })
 	if n < 0 {
 		return false
 	}
 	if completed {
-		l.Last = l.Pending[n]
+		l.LastSnapshot = l.PendingSnapshots[n]
 	}
-	l.Pending, l.Unmerged = slices.Delete(l.Pending, n, n+1), true
+	l.PendingSnapshots, l.Unmerged = slices.Delete(l.PendingSnapshots, n, n+1), true
 	return true
 }
 

@@ -393,7 +393,7 @@ func (z *FastLaunch) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendInt(o, z.MemoryMiB)
 		// string "a"
 		o = append(o, 0xa1, 0x61)
-		o = msgp.AppendInt64(o, z.Asked)
+		o = msgp.AppendInt64(o, z.RequestedAt)
 		// string "s"
 		o = append(o, 0xa1, 0x73)
 		o = msgp.AppendString(o, z.State)
@@ -450,7 +450,7 @@ func (z *FastLaunch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "a":
-			z.Asked, bts, err = msgp.ReadInt64Bytes(bts)
+			z.RequestedAt, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Asked")
 				return
@@ -599,7 +599,7 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.Further == nil {
+	if z.OtherAddresses == nil {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
@@ -615,11 +615,11 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.Drained == 0 {
+	if z.DrainedAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.Lost == 0 {
+	if z.LostAt == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
@@ -670,9 +670,9 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Further)))
-			for za0002 := range z.Further {
-				o = msgp.AppendString(o, z.Further[za0002])
+			o = msgp.AppendArrayHeader(o, uint32(len(z.OtherAddresses)))
+			for za0002 := range z.OtherAddresses {
+				o = msgp.AppendString(o, z.OtherAddresses[za0002])
 			}
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
@@ -693,12 +693,12 @@ func (z *Host) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "dt"
 			o = append(o, 0xa2, 0x64, 0x74)
-			o = msgp.AppendInt64(o, z.Drained)
+			o = msgp.AppendInt64(o, z.DrainedAt)
 		}
 		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "lt"
 			o = append(o, 0xa2, 0x6c, 0x74)
-			o = msgp.AppendInt64(o, z.Lost)
+			o = msgp.AppendInt64(o, z.LostAt)
 		}
 	}
 	return
@@ -814,13 +814,13 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Further) >= int(zb0003) {
-				z.Further = (z.Further)[:zb0003]
+			if cap(z.OtherAddresses) >= int(zb0003) {
+				z.OtherAddresses = (z.OtherAddresses)[:zb0003]
 			} else {
-				z.Further = make([]string, zb0003)
+				z.OtherAddresses = make([]string, zb0003)
 			}
-			for za0002 := range z.Further {
-				z.Further[za0002], bts, err = msgp.ReadStringBytes(bts)
+			for za0002 := range z.OtherAddresses {
+				z.OtherAddresses[za0002], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Further", za0002)
 					return
@@ -845,13 +845,13 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "dt":
-			z.Drained, bts, err = msgp.ReadInt64Bytes(bts)
+			z.DrainedAt, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Drained")
 				return
 			}
 		case "lt":
-			z.Lost, bts, err = msgp.ReadInt64Bytes(bts)
+			z.LostAt, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Lost")
 				return
@@ -875,8 +875,8 @@ func (z *Host) Msgsize() (s int) {
 		s += msgp.StringPrefixSize + len(z.Zones[za0001])
 	}
 	s += 3 + msgp.StringPrefixSize + len(z.Architecture) + 3 + msgp.StringPrefixSize + len(z.Hypervisor) + 3 + msgp.StringPrefixSize + len(z.State) + 3 + msgp.StringPrefixSize + len(z.Problem) + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.BootID) + 3 + msgp.StringPrefixSize + len(z.Address) + 3 + msgp.ArrayHeaderSize
-	for za0002 := range z.Further {
-		s += msgp.StringPrefixSize + len(z.Further[za0002])
+	for za0002 := range z.OtherAddresses {
+		s += msgp.StringPrefixSize + len(z.OtherAddresses[za0002])
 	}
 	s += 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
@@ -1552,7 +1552,7 @@ func (z *Import) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.More == nil {
+	if z.OtherLocations == nil {
 		zb0001Len--
 		zb0001Mask |= 0x80000
 	}
@@ -1653,13 +1653,13 @@ func (z *Import) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "mo"
 			o = append(o, 0xa2, 0x6d, 0x6f)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.More)))
-			for za0001 := range z.More {
+			o = msgp.AppendArrayHeader(o, uint32(len(z.OtherLocations)))
+			for za0001 := range z.OtherLocations {
 				// check for omitted fields
 				zb0002Len := uint32(3)
 				var zb0002Mask uint8 /* 3 bits */
 				_ = zb0002Mask
-				if z.More[za0001].Size == 0 {
+				if z.OtherLocations[za0001].Size == 0 {
 					zb0002Len--
 					zb0002Mask |= 0x4
 				}
@@ -1670,14 +1670,14 @@ func (z *Import) MarshalMsg(b []byte) (o []byte, err error) {
 				if zb0002Len != 0 {
 					// string "b"
 					o = append(o, 0xa1, 0x62)
-					o = msgp.AppendString(o, z.More[za0001].Bucket)
+					o = msgp.AppendString(o, z.OtherLocations[za0001].Bucket)
 					// string "k"
 					o = append(o, 0xa1, 0x6b)
-					o = msgp.AppendString(o, z.More[za0001].Key)
+					o = msgp.AppendString(o, z.OtherLocations[za0001].Key)
 					if (zb0002Mask & 0x4) == 0 { // if not omitted
 						// string "s"
 						o = append(o, 0xa1, 0x73)
-						o = msgp.AppendInt64(o, z.More[za0001].Size)
+						o = msgp.AppendInt64(o, z.OtherLocations[za0001].Size)
 					}
 				}
 			}
@@ -1853,12 +1853,12 @@ func (z *Import) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.More) >= int(zb0002) {
-				z.More = (z.More)[:zb0002]
+			if cap(z.OtherLocations) >= int(zb0002) {
+				z.OtherLocations = (z.OtherLocations)[:zb0002]
 			} else {
-				z.More = make([]Location, zb0002)
+				z.OtherLocations = make([]Location, zb0002)
 			}
-			for za0001 := range z.More {
+			for za0001 := range z.OtherLocations {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
@@ -1878,19 +1878,19 @@ func (z *Import) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "b":
-						z.More[za0001].Bucket, bts, err = msgp.ReadStringBytes(bts)
+						z.OtherLocations[za0001].Bucket, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "More", za0001, "Bucket")
 							return
 						}
 					case "k":
-						z.More[za0001].Key, bts, err = msgp.ReadStringBytes(bts)
+						z.OtherLocations[za0001].Key, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "More", za0001, "Key")
 							return
 						}
 					case "s":
-						z.More[za0001].Size, bts, err = msgp.ReadInt64Bytes(bts)
+						z.OtherLocations[za0001].Size, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "More", za0001, "Size")
 							return
@@ -1965,8 +1965,8 @@ func (z *Import) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Import) Msgsize() (s int) {
 	s = 3 + 3 + msgp.StringPrefixSize + len(z.ID) + 3 + msgp.StringPrefixSize + len(z.Account) + 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Description) + 3 + msgp.StringPrefixSize + len(z.Architecture) + 3 + msgp.StringPrefixSize + len(z.Platform) + 3 + msgp.StringPrefixSize + len(z.Format) + 3 + msgp.StringPrefixSize + len(z.Snapshot) + 3 + msgp.StringPrefixSize + len(z.KeyARN) + 3 + msgp.StringPrefixSize + len(z.Bucket) + 3 + msgp.StringPrefixSize + len(z.Key) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Status) + 3 + msgp.StringPrefixSize + len(z.Message) + 3 + msgp.IntSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.Principal) + 3 + msgp.ArrayHeaderSize
-	for za0001 := range z.More {
-		s += 1 + 2 + msgp.StringPrefixSize + len(z.More[za0001].Bucket) + 2 + msgp.StringPrefixSize + len(z.More[za0001].Key) + 2 + msgp.Int64Size
+	for za0001 := range z.OtherLocations {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.OtherLocations[za0001].Bucket) + 2 + msgp.StringPrefixSize + len(z.OtherLocations[za0001].Key) + 2 + msgp.Int64Size
 	}
 	s += 3 + msgp.ArrayHeaderSize
 	for za0002 := range z.Stored {
@@ -2082,7 +2082,7 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
 	}
-	if z.Ran == false {
+	if z.HasRun == false {
 		zb0001Len--
 		zb0001Mask |= 0x20000000000
 	}
@@ -2333,7 +2333,7 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x20000000000) == 0 { // if not omitted
 			// string "rr"
 			o = append(o, 0xa2, 0x72, 0x72)
-			o = msgp.AppendBool(o, z.Ran)
+			o = msgp.AppendBool(o, z.HasRun)
 		}
 		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
 			// string "rd"
@@ -2803,7 +2803,7 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "rr":
-			z.Ran, bts, err = msgp.ReadBoolBytes(bts)
+			z.HasRun, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Ran")
 				return

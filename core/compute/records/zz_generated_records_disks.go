@@ -444,7 +444,7 @@ func (z *FastRestore) MarshalMsg(b []byte) (o []byte, err error) {
 		o = msgp.AppendString(o, z.Host)
 		// string "cr"
 		o = append(o, 0xa2, 0x63, 0x72)
-		o = msgp.AppendInt64(o, z.Asked)
+		o = msgp.AppendInt64(o, z.RequestedAt)
 		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "en"
 			o = append(o, 0xa2, 0x65, 0x6e)
@@ -495,7 +495,7 @@ func (z *FastRestore) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "cr":
-			z.Asked, bts, err = msgp.ReadInt64Bytes(bts)
+			z.RequestedAt, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Asked")
 				return
@@ -2617,7 +2617,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x2000000
 	}
-	if z.Fast == false {
+	if z.FastRestored == false {
 		zb0001Len--
 		zb0001Mask |= 0x4000000
 	}
@@ -2625,7 +2625,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000000
 	}
-	if z.Rate == 0 {
+	if z.FillRate == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000000
 	}
@@ -2669,7 +2669,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x8000000000
 	}
-	if z.Pending == nil {
+	if z.PendingSnapshots == nil {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000
 	}
@@ -2810,7 +2810,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x4000000) == 0 { // if not omitted
 			// string "fa"
 			o = append(o, 0xa2, 0x66, 0x61)
-			o = msgp.AppendBool(o, z.Fast)
+			o = msgp.AppendBool(o, z.FastRestored)
 		}
 		if (zb0001Mask & 0x8000000) == 0 { // if not omitted
 			// string "fi"
@@ -2820,7 +2820,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10000000) == 0 { // if not omitted
 			// string "ra"
 			o = append(o, 0xa2, 0x72, 0x61)
-			o = msgp.AppendInt(o, z.Rate)
+			o = msgp.AppendInt(o, z.FillRate)
 		}
 		if (zb0001Mask & 0x20000000) == 0 { // if not omitted
 			// string "fd"
@@ -2859,7 +2859,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "mo"
 		o = append(o, 0xa2, 0x6d, 0x6f)
-		o, err = z.Change.MarshalMsg(o)
+		o, err = z.Modification.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Change")
 			return
@@ -2882,9 +2882,9 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		if (zb0001Mask & 0x10000000000) == 0 { // if not omitted
 			// string "pe"
 			o = append(o, 0xa2, 0x70, 0x65)
-			o = msgp.AppendArrayHeader(o, uint32(len(z.Pending)))
-			for za0002 := range z.Pending {
-				o, err = z.Pending[za0002].MarshalMsg(o)
+			o = msgp.AppendArrayHeader(o, uint32(len(z.PendingSnapshots)))
+			for za0002 := range z.PendingSnapshots {
+				o, err = z.PendingSnapshots[za0002].MarshalMsg(o)
 				if err != nil {
 					err = msgp.WrapError(err, "Pending", za0002)
 					return
@@ -2893,7 +2893,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		}
 		// string "la"
 		o = append(o, 0xa2, 0x6c, 0x61)
-		o, err = z.Last.MarshalMsg(o)
+		o, err = z.LastSnapshot.MarshalMsg(o)
 		if err != nil {
 			err = msgp.WrapError(err, "Last")
 			return
@@ -3103,7 +3103,7 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "fa":
-			z.Fast, bts, err = msgp.ReadBoolBytes(bts)
+			z.FastRestored, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Fast")
 				return
@@ -3115,7 +3115,7 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "ra":
-			z.Rate, bts, err = msgp.ReadIntBytes(bts)
+			z.FillRate, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Rate")
 				return
@@ -3163,7 +3163,7 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				return
 			}
 		case "mo":
-			bts, err = z.Change.UnmarshalMsg(bts)
+			bts, err = z.Modification.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Change")
 				return
@@ -3197,20 +3197,20 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.ErrLimitExceeded
 				return
 			}
-			if cap(z.Pending) >= int(zb0003) {
-				z.Pending = (z.Pending)[:zb0003]
+			if cap(z.PendingSnapshots) >= int(zb0003) {
+				z.PendingSnapshots = (z.PendingSnapshots)[:zb0003]
 			} else {
-				z.Pending = make([]Freeze, zb0003)
+				z.PendingSnapshots = make([]Freeze, zb0003)
 			}
-			for za0002 := range z.Pending {
-				bts, err = z.Pending[za0002].UnmarshalMsg(bts)
+			for za0002 := range z.PendingSnapshots {
+				bts, err = z.PendingSnapshots[za0002].UnmarshalMsg(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Pending", za0002)
 					return
 				}
 			}
 		case "la":
-			bts, err = z.Last.UnmarshalMsg(bts)
+			bts, err = z.LastSnapshot.UnmarshalMsg(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "Last")
 				return
@@ -3239,10 +3239,10 @@ func (z *Volume) Msgsize() (s int) {
 	for za0001 := range z.OtherInstances {
 		s += msgp.StringPrefixSize + len(z.OtherInstances[za0001])
 	}
-	s += 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MirrorHost) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Snapshot) + 3 + z.Base.Msgsize() + 3 + z.From.Msgsize() + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.FillError) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + z.Change.Msgsize() + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.ArrayHeaderSize
-	for za0002 := range z.Pending {
-		s += z.Pending[za0002].Msgsize()
+	s += 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MirrorHost) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Image) + 3 + msgp.StringPrefixSize + len(z.Snapshot) + 3 + z.Base.Msgsize() + 3 + z.From.Msgsize() + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.IntSize + 3 + msgp.IntSize + 3 + msgp.StringPrefixSize + len(z.FillError) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.Error) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + z.Modification.Msgsize() + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.ArrayHeaderSize
+	for za0002 := range z.PendingSnapshots {
+		s += z.PendingSnapshots[za0002].Msgsize()
 	}
-	s += 3 + z.Last.Msgsize() + 3 + msgp.BoolSize
+	s += 3 + z.LastSnapshot.Msgsize() + 3 + msgp.BoolSize
 	return
 }

@@ -22,8 +22,8 @@ const (
 	freezeTimeout = 45 * time.Second
 )
 
-// SnapshotInput holds the parameters of CreateSnapshot, with Volume, or of CreateSnapshots, with Instance.
-type SnapshotInput struct {
+// CreateInput holds the parameters of CreateSnapshot, with Volume, or of CreateSnapshots, with Instance.
+type CreateInput struct {
 	Volume      string
 	Instance    string
 	NoRoot      bool
@@ -35,7 +35,7 @@ type SnapshotInput struct {
 
 // CreateSnapshots makes snapshots of volumes. They hold what the volumes held at one instant during the call, and are
 // pending until their blocks are stored.
-func (s *Service) CreateSnapshots(ctx context.Context, account string, in *SnapshotInput) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
+func (s *Service) CreateSnapshots(ctx context.Context, account string, in *CreateInput) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
 	err = s.CommitAndFreeze(ctx, "compute.CreateSnapshots", account, func(tx *records.Tx) ([]*records.Snapshot, error) {
 		group, err := in.volumes(tx)
 		if err != nil {
@@ -59,7 +59,7 @@ func (s *Service) CreateSnapshots(ctx context.Context, account string, in *Snaps
 	return all, tagged, err
 }
 
-func (in *SnapshotInput) volumes(tx *records.Tx) (group []string, err error) {
+func (in *CreateInput) volumes(tx *records.Tx) (group []string, err error) {
 	if in.Instance == "" {
 		return []string{in.Volume}, nil
 	}
@@ -101,7 +101,7 @@ func AddFreeze(tx *records.Tx, p *records.Snapshot, f records.Freeze, tagged tag
 		return records.Unsupportedf("The Multi-Attach volume '%s' must be detached for a snapshot.", d.ID)
 	case d.LayerState() == records.LayersFreezing:
 		return errs.New(errs.Limit, records.SnapshotRate, "The maximum per volume CreateSnapshot request rate has been exceeded. Use an increasing or variable sleep interval between requests.")
-	case len(d.Pending) >= maxPending:
+	case len(d.PendingSnapshots) >= maxPending:
 		return errs.New(errs.Limit, records.PendingSnapshotLimit, "Maximum allowed in-progress snapshots for a single volume exceeded.")
 	}
 	if d.Instance != "" {

@@ -23,7 +23,7 @@ func (s *Service) SetFastRestore(ctx context.Context, account, id, zone string, 
 		return nil, records.InvalidValuef("Invalid availability zone: [%.64s]", zone)
 	}
 	_, err = s.changeSnapshot(ctx, "compute.SetFastRestore", account, id, func(tx *records.Tx, p *records.Snapshot) error {
-		f = &records.FastRestore{From: *p.Content(), Zone: zone, Asked: records.Millis(tx.Now)}
+		f = &records.FastRestore{From: *p.Content(), Zone: zone, RequestedAt: records.Millis(tx.Now)}
 		snapshots := map[string]bool{id: true}
 		err := records.Scan(tx.View, records.FastRestorePrefix+account, func(_ []byte, have *records.FastRestore) error {
 			if snapshots[have.From.Snapshot] = true; have.From.Snapshot == id && have.Zone == zone {
