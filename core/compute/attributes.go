@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// InstanceChange says which attributes ModifyInstanceAttribute or a similar action changes. Nil fields stay as they are.
+// InstanceChange says which attributes ModifyInstanceAttribute or a similar action changes. Nil fields stay as they
+// are.
 type InstanceChange struct {
 	Type             *string
 	UserData         *[]byte
@@ -40,7 +41,8 @@ func (s *Service) Modify(ctx context.Context, account, id string, c InstanceChan
 			return records.InstanceStateError(i, "modified")
 		}
 		if (c.Type != nil || c.UserData != nil || c.EBSOptimized != nil) && i.State != records.Stopped {
-			return errs.New(errs.Conflict, records.IncorrectState, "The instance '%s' is not in the 'stopped' state.", i.ID).On(i.ID)
+			return errs.New(errs.Conflict, records.IncorrectState,
+				"The instance '%s' is not in the 'stopped' state.", i.ID).On(i.ID)
 		}
 		if c.Type != nil && i.Hibernated {
 			return i.HibernatedError()
@@ -63,7 +65,8 @@ func (c *InstanceChange) check() error {
 		return records.InvalidValuef("User data is limited to %d bytes", MaxUserData)
 	}
 	if b := c.ShutdownBehavior; b != nil && *b != "stop" && *b != "terminate" {
-		return records.InvalidValuef("Value (%s) for parameter instanceInitiatedShutdownBehavior is invalid. Unknown instance initiated shutdown behavior.", *b)
+		return records.InvalidValuef("Value (%s) for parameter instanceInitiatedShutdownBehavior is invalid. Unknown "+
+			"instance initiated shutdown behavior.", *b)
 	}
 	if b := c.CPUCredits; b != nil && *b != "standard" && *b != "unlimited" {
 		return invalidCredits(*b)
@@ -81,14 +84,16 @@ func (s *Service) modify(i *records.Instance, c *InstanceChange) error {
 			return errs.New(errs.Invalid, records.InvalidAttribute, "Invalid value '%s' for InstanceType.", *c.Type)
 		}
 		if !t.supports(i.Architecture) {
-			return records.InvalidValuef("The architecture '%s' of the instance type %s does not match that of the instance, '%s'.", strings.Join(t.Architectures, ", "), t.Name, i.Architecture)
+			return records.InvalidValuef("The architecture '%s' of the instance type %s does not match that of the "+
+				"instance, '%s'.", strings.Join(t.Architectures, ", "), t.Name, i.Architecture)
 		}
 		i.Type, i.VCPUs, i.MemoryMiB = t.Name, t.VCPUs, t.MemoryMiB
 		i.CPUCredits = t.Credits
 	}
 	if c.CPUCredits != nil {
 		if i.CPUCredits == "" {
-			return errs.New(errs.Invalid, records.CreditsUnsupported, "The instance type %s does not support CPU credits.", i.Type).On(i.ID)
+			return errs.New(errs.Invalid, records.CreditsUnsupported,
+				"The instance type %s does not support CPU credits.", i.Type).On(i.ID)
 		}
 		i.CPUCredits = *c.CPUCredits
 	}
@@ -145,7 +150,8 @@ func checkMetadataOptions(m records.MetadataOptions) error {
 		}
 	}
 	if m.HopLimit != 0 && (m.HopLimit < 1 || m.HopLimit > 64) {
-		return records.InvalidValuef("Value (%d) for parameter HttpPutResponseHopLimit is invalid. It must be between 1 and 64.", m.HopLimit)
+		return records.InvalidValuef("Value (%d) for parameter HttpPutResponseHopLimit is invalid. It must be "+
+			"between 1 and 64.", m.HopLimit)
 	}
 	if m.IPv6 == "enabled" {
 		return records.Unsupportedf("Metadata over IPv6 is not built.")

@@ -49,7 +49,8 @@ func TestCreateSnapshotsReturnsWithTheCommitOfTheFreeze(t *testing.T) {
 		}
 		for frozen := range 3 {
 			if frozen > 0 {
-				testutil.Must(t, c.services.Hosting.VolumesFrozen(ctx, v.Account, map[string]uint32{v.ID: uint32(frozen)}))
+				testutil.Must(t,
+					c.services.Hosting.VolumesFrozen(ctx, v.Account, map[string]uint32{v.ID: uint32(frozen)}))
 			}
 			if synctest.Wait(); len(results) != frozen {
 				t.Fatalf("after %d freezes, %d calls have returned, want %d", frozen, len(results), frozen)
@@ -115,7 +116,8 @@ func TestSweepEmptiesTheRecycleBinAfterTheRetentionPeriod(t *testing.T) {
 			time.Sleep(step.sleep)
 			synctest.Wait()
 			if got := len(testutil.MustGet(bin.List(ctx, v.Account, ids.Volume))(t)); got != step.want {
-				t.Fatalf("%v after the deletion the Recycle Bin has %d volumes, want %d", time.Since(deleted), got, step.want)
+				t.Fatalf("%v after the deletion the Recycle Bin has %d volumes, want %d", time.Since(deleted),
+					got, step.want)
 			}
 		}
 	})

@@ -13,10 +13,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Each calls f with the instances of an account and their tags, in the order of their ids, beginning after the id after,
-// until f returns false. Terminated instances are included as long as they are visible. All instances come from one
-// snapshot, and Each reads no more rows than f is called for. When f gets an instance, reads of the network include the
-// instance's last change. f must not change the instance or the tags: they are shared.
+// Each calls f with the instances of an account and their tags, in the order of their ids, beginning after the id
+// after, until f returns false. Terminated instances are included as long as they are visible. All instances come from
+// one snapshot, and Each reads no more rows than f is called for. When f gets an instance, reads of the network include
+// the instance's last change. f must not change the instance or the tags: they are shared.
 func (s *Service) Each(ctx context.Context, account, after string, f func(*records.Instance, tags.Set) bool) error {
 	err := s.store.View(ctx, func(v kv.View) (err error) {
 		tagged := tags.NewCursor(v, account)
@@ -46,7 +46,9 @@ func (s *Service) Each(ctx context.Context, account, after string, f func(*recor
 }
 
 // EachOf is like Each for the given ids, in their order. It skips ids that do not exist.
-func (s *Service) EachOf(ctx context.Context, account string, ids []string, f func(*records.Instance, tags.Set) bool) error {
+func (s *Service) EachOf(
+	ctx context.Context, account string, ids []string, f func(*records.Instance, tags.Set) bool,
+) error {
 	err := s.store.View(ctx, func(v kv.View) error {
 		for _, id := range ids {
 			row := records.InstanceRow(account, id)
@@ -74,8 +76,8 @@ func (s *Service) EachOf(ctx context.Context, account string, ids []string, f fu
 	return controlstore.Failed("compute.EachOf", err)
 }
 
-// listed is like DecodeInstance, but first waits until the network in memory has the commit that wrote the row. Otherwise a stopped
-// instance could show its public address.
+// listed is like DecodeInstance, but first waits until the network in memory has the commit that wrote the row.
+// Otherwise a stopped instance could show its public address.
 func (s *Service) listed(ctx context.Context, key, value []byte, rev kv.Index) (*records.Instance, error) {
 	if err := s.store.Network().Await(ctx, rev); err != nil {
 		return nil, err
@@ -144,12 +146,14 @@ func (s *Service) Screenshot(ctx context.Context, account, id string, wake bool)
 		return nil, err
 	}
 	if i.State != records.Running {
-		return nil, errs.New(errs.Conflict, records.IncorrectState, "The instance '%s' is not in the 'running' state.", id).On(id)
+		return nil, errs.New(errs.Conflict, records.IncorrectState,
+			"The instance '%s' is not in the 'running' state.", id).On(id)
 	}
 	picture, err := s.cfg.Screenshot(ctx, i.Host, id, wake)
 	switch {
 	case err != nil:
-		return nil, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: "The display cannot be read from the host of the instance.", Err: err}
+		return nil, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable,
+			Msg: "The display cannot be read from the host of the instance.", Err: err}
 	case len(picture) == 0:
 		return nil, records.Unsupportedf("The instance '%s' has no display.", id)
 	}

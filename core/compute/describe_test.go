@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// Listings go through the account's instances in the order of their ids, from wherever they are told to, with tags, and never
-// show what was before a change.
+// Listings go through the account's instances in the order of their ids, from wherever they are told to, with tags, and
+// never show what was before a change.
 func TestEachListsInstancesInOrder(t *testing.T) {
 	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx, account := t.Context(), c.who.AccountID
@@ -54,7 +54,9 @@ func TestEachListsInstancesInOrder(t *testing.T) {
 		t.Fatal(err)
 	}
 	var some []string
-	err := c.EachOf(ctx, account, []string{all[3], "i-00000000000000000", all[1]}, func(i *records.Instance, _ tags.Set) bool {
+	err := c.EachOf(ctx, account, []string{all[3], "i-00000000000000000", all[1]}, func(
+		i *records.Instance, _ tags.Set,
+	) bool {
 		some = append(some, i.ID)
 		if gone := i.State != records.Pending; gone != (i.ID == all[3]) {
 			t.Errorf("%s is %v", i.ID, i.State)
@@ -88,7 +90,8 @@ func TestForgottenInstancesLeaveTheCache(t *testing.T) {
 			if _, err := c.Terminate(ctx, account, []string{i.ID}); err != nil {
 				t.Fatal(err)
 			}
-			if err := c.services.Hosting.Report(ctx, account, i.ID, records.Observation{Kind: records.ObservedGone}); err != nil {
+			if err := c.services.Hosting.Report(ctx, account, i.ID,
+				records.Observation{Kind: records.ObservedGone}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -98,7 +101,8 @@ func TestForgottenInstancesLeaveTheCache(t *testing.T) {
 		}
 		time.Sleep(3 * time.Minute) // the controller runs every minute
 		synctest.Wait()
-		if all, err = c.Instances(ctx, account); err != nil || len(all) != 5 || c.services.Records.CachedInstances() != 5 {
+		if all, err = c.Instances(ctx, account); err != nil || len(all) != 5 ||
+			c.services.Records.CachedInstances() != 5 {
 			t.Errorf("%d instances are left, %d known: %v", len(all), c.services.Records.CachedInstances(), err)
 		}
 	})
@@ -123,7 +127,8 @@ func BenchmarkEach(b *testing.B) {
 				if from == "" {
 					left = 2000
 				}
-				err := c.Each(b.Context(), c.who.AccountID, from, func(*records.Instance, tags.Set) bool { left--; return left > 0 })
+				err := c.Each(b.Context(), c.who.AccountID, from,
+					func(*records.Instance, tags.Set) bool { left--; return left > 0 })
 				if err != nil {
 					b.Fatal(err)
 				}

@@ -13,13 +13,15 @@ import (
 func (s *Service) Hibernate(ctx context.Context, account string, ids []string) ([]StateChange, error) {
 	return s.changeAll(ctx, "compute.Hibernate", account, ids, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		if !i.CanHibernate {
-			return false, errs.New(errs.Invalid, records.NoHibernation, "The instance '%s' is not configured for hibernation.", i.ID).On(i.ID)
+			return false, errs.New(errs.Invalid, records.NoHibernation,
+				"The instance '%s' is not configured for hibernation.", i.ID).On(i.ID)
 		}
 		if changed, err := i.Stop(tx.Now, false); !changed {
 			return false, err
 		}
 		if i.Imaging != "" || slices.ContainsFunc(i.Disks, func(d records.Disk) bool { return d.State != "" }) {
-			return false, errs.New(errs.Conflict, records.IncorrectState, "The instance '%s' is not ready to hibernate yet: its volumes are changing.", i.ID).On(i.ID)
+			return false, errs.New(errs.Conflict, records.IncorrectState,
+				"The instance '%s' is not ready to hibernate yet: its volumes are changing.", i.ID).On(i.ID)
 		}
 		root, _, err := records.GetVolume(tx.View, account, i.Disks[0].Volume)
 		if err != nil || !root.Key.Encrypted() { // it may have been replaced since the launch

@@ -25,8 +25,9 @@ func noError(t testing.TB, err error) {
 func openHosts(t testing.TB, places int64) *cloud {
 	c := open(t, 0, 0, records.DefaultQuotas())
 	for n := range 3 {
-		_, err := c.services.Hosting.SetHost(t.Context(), records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
-			Hypervisor: "test", State: records.HostUp, VCPUs: 2 * places, MemoryMiB: 1 << 20})
+		_, err := c.services.Hosting.SetHost(t.Context(),
+			records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
+				Hypervisor: "test", State: records.HostUp, VCPUs: 2 * places, MemoryMiB: 1 << 20})
 		noError(t, err)
 	}
 	return c
@@ -117,12 +118,14 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 	res, err := c.Run(ctx, c.who, in)
 	noError(t, err)
 	report := func(i *records.Instance, seen records.ObservationKind) error {
-		return c.services.Hosting.Report(ctx, account, i.ID, records.Observation{Kind: seen, Boot: i.Boot, Host: i.Host})
+		return c.services.Hosting.Report(ctx, account, i.ID,
+			records.Observation{Kind: seen, Boot: i.Boot, Host: i.Host})
 	}
 	moves := 0
 	for range 2000 {
 		i, h := res.Instances[random.IntN(6)], fmt.Sprint("host-", 1+random.IntN(3))
-		if now, err := c.Instance(ctx, account, i.ID); err == nil && random.IntN(4) > 0 { // or else it acts on what it saw before
+		// Or else it acts on what it saw before.
+		if now, err := c.Instance(ctx, account, i.ID); err == nil && random.IntN(4) > 0 {
 			if now.Host != i.Host {
 				moves++
 			}
@@ -160,7 +163,8 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 	hosts, err := c.services.Hosting.Hosts(ctx)
 	noError(t, err)
 	for _, h := range hosts {
-		if bound, err := c.services.Hosting.InstancesOn(ctx, h.ID); err != nil || len(bound) > 0 || h.UsedVCPUs != 0 || h.UsedMiB != 0 {
+		if bound, err := c.services.Hosting.InstancesOn(ctx, h.ID); err != nil || len(bound) > 0 || h.UsedVCPUs != 0 ||
+			h.UsedMiB != 0 {
 			t.Errorf("%+v has %d instances: %v", h, len(bound), err)
 		}
 	}
@@ -179,15 +183,17 @@ func BenchmarkSchedule(b *testing.B) {
 				b.StopTimer()
 				c := open(b, 0, 0, records.DefaultQuotas())
 				for n := range hosts {
-					_, err := c.services.Hosting.SetHost(b.Context(), records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"},
-						Architecture: "x86_64", State: records.HostUp, VCPUs: 1 << 20, MemoryMiB: 1 << 30})
+					_, err := c.services.Hosting.SetHost(b.Context(),
+						records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"},
+							Architecture: "x86_64", State: records.HostUp, VCPUs: 1 << 20, MemoryMiB: 1 << 30})
 					noError(b, err)
 				}
 				in := c.input(20, 20)
 				block := netip.MustParsePrefix("10.0.0.0/16")
 				vpc, err := c.nets.CreateVPC(b.Context(), c.who.AccountID, network.VPCSpec{CIDR: block})
 				noError(b, err)
-				subnet, err := c.nets.CreateSubnet(b.Context(), c.who.AccountID, network.SubnetSpec{VPC: vpc.ID, CIDR: block})
+				subnet, err := c.nets.CreateSubnet(b.Context(), c.who.AccountID,
+					network.SubnetSpec{VPC: vpc.ID, CIDR: block})
 				noError(b, err)
 				in.Interfaces[0].Subnet = subnet.ID
 				b.StartTimer()

@@ -57,11 +57,13 @@ func (s *Service) terminateAll(ctx context.Context, account string, ids []string
 	})
 }
 
-// Monitor turns detailed monitoring on or off. This changes only what DescribeInstances shows; the metrics are the same.
+// Monitor turns detailed monitoring on or off. This changes only what DescribeInstances shows; the metrics are the
+// same.
 func (s *Service) Monitor(ctx context.Context, account string, ids []string, on bool) error {
 	_, err := s.changeAll(ctx, "compute.Monitor", account, ids, func(_ *records.Tx, i *records.Instance) (bool, error) {
 		if i.State == records.Terminated || i.State == records.ShuttingDown {
-			return false, errs.New(errs.Conflict, records.InvalidState, "The instance '%s' is not in a state from which it can be monitored.", i.ID).On(i.ID)
+			return false, errs.New(errs.Conflict, records.InvalidState,
+				"The instance '%s' is not in a state from which it can be monitored.", i.ID).On(i.ID)
 		}
 		changed := i.Monitoring != on
 		i.Monitoring = on
@@ -77,7 +79,10 @@ type StateChange struct {
 }
 
 // changeAll applies move to several instances of an account in one commit: to all of them, or to none.
-func (s *Service) changeAll(ctx context.Context, op, account string, ids []string, move func(tx *records.Tx, i *records.Instance) (changed bool, err error)) ([]StateChange, error) {
+func (s *Service) changeAll(
+	ctx context.Context, op, account string, ids []string,
+	move func(tx *records.Tx, i *records.Instance) (changed bool, err error),
+) ([]StateChange, error) {
 	if err := s.store.CheckHypervisor(); err != nil {
 		return nil, err
 	}

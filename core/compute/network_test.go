@@ -34,8 +34,8 @@ func (w heldWatcher) Next(ctx context.Context) (kv.Event, error) {
 	return ev, err
 }
 
-// behind starts the changes in order, each after the commit of the one before, and returns after the last commit. The network
-// learns of them only a moment later.
+// behind starts the changes in order, each after the commit of the one before, and returns after the last commit. The
+// network learns of them only a moment later.
 func (c *cloud) behind(t *testing.T, changes ...func() error) {
 	t.Helper()
 	index := func() kv.Index {
@@ -72,7 +72,8 @@ func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
 	}
 	id := res.Instances[0].ID
 	public := func() bool { return c.nets.InterfacesOf(id)[0].Addresses[0].Public.IsValid() }
-	if err := c.services.Hosting.Report(ctx, account, id, records.Observation{Kind: records.ObservedRunning, Boot: 1}); err != nil {
+	if err := c.services.Hosting.Report(ctx, account, id,
+		records.Observation{Kind: records.ObservedRunning, Boot: 1}); err != nil {
 		t.Fatal(err)
 	}
 	if !public() {
@@ -116,7 +117,8 @@ func TestInterfaceEndsWithItsInstance(t *testing.T) {
 		_, err := c.Terminate(ctx, account, []string{id()})
 		return err
 	})
-	if err := c.services.Hosting.Report(ctx, account, id(), records.Observation{Kind: records.ObservedGone}); err != nil {
+	if err := c.services.Hosting.Report(ctx, account, id(),
+		records.Observation{Kind: records.ObservedGone}); err != nil {
 		t.Fatal(err)
 	}
 	if left := c.nets.Interfaces(account); len(left) != 0 {

@@ -19,9 +19,13 @@ import (
 const maxGroups, maxPartitions = 500, 7
 
 // CreatePlacementGroup makes a group with the name, strategy and partitions of g.
-func (s *Service) CreatePlacementGroup(ctx context.Context, account string, g records.PlacementGroup, tagged tags.Set) (*records.PlacementGroup, error) {
+func (s *Service) CreatePlacementGroup(
+	ctx context.Context, account string, g records.PlacementGroup, tagged tags.Set,
+) (*records.PlacementGroup, error) {
 	switch kind, isID := ids.KindOf(g.Name); {
-	case g.Name == "" || len(g.Name) > 255 || strings.ContainsFunc(g.Name, func(r rune) bool { return r < ' ' || r > '~' }):
+	case g.Name == "" || len(g.Name) > 255 || strings.ContainsFunc(g.Name, func(r rune) bool {
+		return r < ' ' || r > '~'
+	}):
 		return nil, records.InvalidValuef("The name of a placement group has 1 to 255 ASCII characters.")
 	case isID && kind == ids.PlacementGroup: // a policy would take it for the other group
 		return nil, records.InvalidValuef("The name of a placement group must not have the form of an ID.")
@@ -31,10 +35,12 @@ func (s *Service) CreatePlacementGroup(ctx context.Context, account string, g re
 	g.ID = ids.New(ids.PlacementGroup)
 	return &g, s.store.Update(ctx, "compute.CreatePlacementGroup", func(v kv.View, b *kv.Batch) error {
 		if _, err := v.Get(records.GroupNameRow(account, g.Name)); !errors.Is(err, kv.ErrNotFound) {
-			return cmp.Or[error](err, errs.New(errs.Conflict, records.GroupDuplicate, "The placement group '%s' already exists.", g.Name))
+			return cmp.Or[error](err, errs.New(errs.Conflict, records.GroupDuplicate,
+				"The placement group '%s' already exists.", g.Name))
 		}
 		if n, err := records.GetCounter(v, records.GroupCountRow(account)); err != nil || n >= maxGroups {
-			return cmp.Or[error](err, errs.New(errs.Limit, records.GroupLimit, "The maximum number of placement groups (%d) has been reached.", maxGroups))
+			return cmp.Or[error](err, errs.New(errs.Limit, records.GroupLimit,
+				"The maximum number of placement groups (%d) has been reached.", maxGroups))
 		}
 		b.IfRevision(records.GroupNameRow(account, g.Name), 0)
 		b.Put(records.GroupNameRow(account, g.Name), []byte(g.ID))
@@ -54,7 +60,8 @@ func (s *Service) DeletePlacementGroup(ctx context.Context, account, name string
 			return err
 		}
 		if g.Instances > 0 {
-			return errs.New(errs.Conflict, records.GroupInUse, "The placement group '%s' is in use and may not be deleted.", name)
+			return errs.New(errs.Conflict, records.GroupInUse,
+				"The placement group '%s' is in use and may not be deleted.", name)
 		}
 		b.IfRevision(records.GroupRow(account, g.ID), g.Revision)
 		b.Delete(records.GroupRow(account, g.ID))
@@ -78,9 +85,12 @@ func (s *Service) PlacementGroups(ctx context.Context, account string) (all []*r
 
 // ModifyPlacement puts a stopped instance into a group, or into none if p names none.
 func (s *Service) ModifyPlacement(ctx context.Context, account, id string, p records.Placement) error {
-	_, err := s.changeAll(ctx, "compute.ModifyPlacement", account, []string{id}, func(tx *records.Tx, i *records.Instance) (bool, error) {
+	_, err := s.changeAll(ctx, "compute.ModifyPlacement", account, []string{id}, func(
+		tx *records.Tx, i *records.Instance,
+	) (bool, error) {
 		if i.State != records.Stopped {
-			return false, errs.New(errs.Conflict, records.IncorrectState, "The instance '%s' is not in the 'stopped' state.", i.ID).On(i.ID)
+			return false, errs.New(errs.Conflict, records.IncorrectState,
+				"The instance '%s' is not in the 'stopped' state.", i.ID).On(i.ID)
 		}
 		return true, placement.JoinGroup(tx, i, p)
 	})

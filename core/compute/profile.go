@@ -9,9 +9,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// SetProfile replaces the instance profile of an instance, if association is the id of its present one. An empty association
-// means that it must have none, and a nil profile removes it. SetProfile returns the instance before and after.
-func (s *Service) SetProfile(ctx context.Context, account, id, association string, p *records.Profile) (before, after *records.Instance, err error) {
+// SetProfile replaces the instance profile of an instance, if association is the id of its present one. An empty
+// association means that it must have none, and a nil profile removes it. SetProfile returns the instance before and
+// after.
+func (s *Service) SetProfile(
+	ctx context.Context, account, id, association string, p *records.Profile,
+) (before, after *records.Instance, err error) {
 	err = s.store.Update(ctx, "compute.SetProfile", func(v kv.View, b *kv.Batch) error {
 		found, err := records.FindInstances(v, account, []string{id})
 		if err != nil {
@@ -24,7 +27,8 @@ func (s *Service) SetProfile(ctx context.Context, account, id, association strin
 		case association == "" && have != nil:
 			return errs.New(errs.Conflict, "IncorrectState", "There is an existing association for instance %s", id)
 		case p != nil && before.State != records.Running && before.State != records.Stopped:
-			return errs.New(errs.Conflict, records.IncorrectState, "The instance '%s' is not in the 'running' or 'stopped' states.", id)
+			return errs.New(errs.Conflict, records.IncorrectState,
+				"The instance '%s' is not in the 'running' or 'stopped' states.", id)
 		}
 		after.Profile = p.Associate()
 		tx := s.store.Begin(v, b, account)

@@ -22,7 +22,8 @@ func TestRetentionEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, r := range []records.Rule{{Kind: "vol", Days: 1}, {Kind: "ami", Days: 2}, {Kind: "snap", Days: 1}, {Kind: "snap", Days: 3}} {
+	for _, r := range []records.Rule{{Kind: "vol", Days: 1}, {Kind: "ami", Days: 2}, {Kind: "snap", Days: 1},
+		{Kind: "snap", Days: 3}} {
 		check(c.services.RecycleBin.CreateRule(ctx, account, &r))
 	}
 	res, err := c.Run(ctx, c.who, c.input(1, 1))
@@ -32,12 +33,16 @@ func TestRetentionEnds(t *testing.T) {
 	check(err)
 	data := bytes.Repeat([]byte{7}, chunk.Size)
 	sum := sha256.Sum256(data)
-	check(c.services.Snapshots.PutBlock(ctx, c.who, p.ID, chunk.Block{Data: data}, sum[:], 0), c.services.Snapshots.CompleteSnapshot(ctx, account, p.ID, 1, nil),
+	check(c.services.Snapshots.PutBlock(ctx, c.who, p.ID, chunk.Block{Data: data}, sum[:], 0),
+		c.services.Snapshots.CompleteSnapshot(ctx, account, p.ID, 1, nil),
 		c.services.Snapshots.DeleteSnapshot(ctx, account, p.ID), c.services.Images.Deregister(ctx, account, c.image))
 	for days, want := range []struct{ volumes, objects int }{{1, 2}, {0, 2}, {0, 1}, {0, 0}} {
-		check(c.services.RecycleBin.DeleteExpired(ctx, time.Now().Add(time.Duration(days*24+1)*time.Hour)), c.services.Hosting.VolumeDeleted(ctx, host, res.Instances[0].Disks[0].Volume), c.sweep(ctx))
-		if volumes, err := c.services.Hosting.VolumesOn(ctx, host); err != nil || len(volumes) != want.volumes || c.objects.len() != want.objects {
-			t.Errorf("after %d days there are %d volumes and %d objects, want %+v: %v", days, len(volumes), c.objects.len(), want, err)
+		check(c.services.RecycleBin.DeleteExpired(ctx, time.Now().Add(time.Duration(days*24+1)*time.Hour)),
+			c.services.Hosting.VolumeDeleted(ctx, host, res.Instances[0].Disks[0].Volume), c.sweep(ctx))
+		if volumes, err := c.services.Hosting.VolumesOn(ctx, host); err != nil || len(volumes) != want.volumes ||
+			c.objects.len() != want.objects {
+			t.Errorf("after %d days there are %d volumes and %d objects, want %+v: %v", days, len(volumes),
+				c.objects.len(), want, err)
 		}
 	}
 }

@@ -48,8 +48,8 @@ type RunInput struct {
 
 	InstanceTags, VolumeTags, InterfaceTags tags.Set
 
-	// AllowZone may refuse a zone whose default subnet the launch is about to use. Hosts and placement groups have a say in
-	// the zone, so the caller cannot know it before. Nil allows all.
+	// AllowZone may refuse a zone whose default subnet the launch is about to use. Hosts and placement groups have a
+	// say in the zone, so the caller cannot know it before. Nil allows all.
 	AllowZone func(zone string) error
 }
 
@@ -74,8 +74,8 @@ type Reservation struct {
 }
 
 // Run makes instances. One commit writes all of them, with their interfaces, addresses, tags and the capacity of their
-// hosts. It makes as many as there is capacity for, up to in.Max, and fails if that is less than in.Min. A repeated call
-// with the same client token returns the instances of the first call.
+// hosts. It makes as many as there is capacity for, up to in.Max, and fails if that is less than in.Min. A repeated
+// call with the same client token returns the instances of the first call.
 func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Reservation, error) {
 	if err := s.store.CheckHypervisor(); err != nil {
 		return nil, err
@@ -106,8 +106,8 @@ func (s *Service) Run(ctx context.Context, who iam.Principal, in *RunInput) (*Re
 	return res, nil
 }
 
-// reservation reads the instances that an earlier call created; created holds the reservation's id, then those of the instances.
-// Like EC2, it refuses the token if all of them are terminated.
+// reservation reads the instances that an earlier call created; created holds the reservation's id, then those of the
+// instances. Like EC2, it refuses the token if all of them are terminated.
 func reservation(r records.Reader, account string, created []string) (*Reservation, error) {
 	if len(created) == 0 {
 		return nil, errors.New("compute: a token of no instances")
@@ -124,13 +124,16 @@ func reservation(r records.Reader, account string, created []string) (*Reservati
 		}
 	}
 	if ended {
-		return nil, errs.New(errs.Conflict, records.TokenOfTerminated, "The client token is that of a request whose instances have been terminated.").On(res.ID)
+		return nil, errs.New(errs.Conflict, records.TokenOfTerminated,
+			"The client token is that of a request whose instances have been terminated.").On(res.ID)
 	}
 	return res, nil
 }
 
 // run checks the request against a view and fills the batch.
-func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Principal, in *RunInput) (*Reservation, error) {
+func (s *Service) run(
+	ctx context.Context, v kv.View, b *kv.Batch, who iam.Principal, in *RunInput,
+) (*Reservation, error) {
 	account := who.AccountID
 	model, img, err := s.Prototype(v, account, in)
 	if err != nil {
@@ -186,7 +189,9 @@ func (s *Service) run(ctx context.Context, v kv.View, b *kv.Batch, who iam.Princ
 }
 
 func (in *RunInput) allowZones(created []*records.Instance) error {
-	if in.AllowZone == nil || !slices.ContainsFunc(in.Interfaces, func(r InterfaceRequest) bool { return r.Existing == "" && r.Subnet == "" }) {
+	if in.AllowZone == nil || !slices.ContainsFunc(in.Interfaces, func(r InterfaceRequest) bool {
+		return r.Existing == "" && r.Subnet == ""
+	}) {
 		return nil
 	}
 	allowed := map[string]bool{}
@@ -222,7 +227,8 @@ func (s *Service) zoneOf(account string, in *RunInput) (string, error) {
 		return "", nil
 	}
 	if in.Zone != "" && in.Zone != sub.Zone {
-		return "", records.InvalidValuef("Subnet '%s' is in the availability zone %s, which is not the requested one, %s.", sub.ID, sub.Zone, in.Zone)
+		return "", records.InvalidValuef("Subnet '%s' is in the availability zone %s, which is not the requested "+
+			"one, %s.", sub.ID, sub.Zone, in.Zone)
 	}
 	return sub.Zone, nil
 }
@@ -231,8 +237,9 @@ func (s *Service) zoneOf(account string, in *RunInput) (string, error) {
 func attachInterfaces(tx *records.Tx, i *records.Instance, in *RunInput) error {
 	for n := range in.Interfaces {
 		r := &in.Interfaces[n]
-		at := network.Attach{Instance: i.ID, DeviceIndex: r.DeviceIndex, NetworkCard: r.NetworkCard, DeleteOnTermination: !r.Keep && r.Existing == "",
-			HostnameType: in.HostnameType, ResourceNameA: in.ResourceNameA}
+		at := network.Attach{Instance: i.ID, DeviceIndex: r.DeviceIndex, NetworkCard: r.NetworkCard,
+			DeleteOnTermination: !r.Keep && r.Existing == "",
+			HostnameType:        in.HostnameType, ResourceNameA: in.ResourceNameA}
 		var eni *network.Interface
 		var err error
 		if r.Existing != "" {
@@ -265,19 +272,27 @@ func (s *Service) Prototype(v kv.View, account string, in *RunInput) (*records.I
 		return nil, nil, records.InvalidValuef("Invalid value '%s' for InstanceType.", name)
 	}
 	if !t.supports(img.Architecture) {
-		return nil, nil, records.InvalidValuef("The architecture '%s' of the specified instance type does not match the architecture '%s' of the specified AMI. "+
-			"Specify an instance type and an AMI that have matching architectures, and try again.", strings.Join(t.Architectures, ", "), img.Architecture)
+		return nil, nil,
+			records.InvalidValuef("The architecture '%s' of the specified instance type does not match the "+
+				"architecture '%s' of the specified AMI. "+
+				"Specify an instance type and an AMI that have matching architectures, and try again.",
+				strings.Join(t.Architectures, ", "), img.Architecture)
 	}
 	i := &records.Instance{
-		Account: account, ClientToken: in.Token.Token, Image: img.ID, Type: t.Name, VCPUs: t.VCPUs, MemoryMiB: t.MemoryMiB,
-		Architecture: img.Architecture, RootName: img.RootName, Source: img.Source, UserData: in.UserData, Metadata: in.Metadata.OrDefault(img),
-		ShutdownBehavior: cmp.Or(in.ShutdownBehavior, "stop"), NoTerminate: in.NoTerminate, NoStop: in.NoStop, NoRecovery: in.NoRecovery, Monitoring: in.Monitoring,
-		EBSOptimized: in.EBSOptimized, CanHibernate: in.CanHibernate, State: records.Pending, Desired: records.Running, Boot: 1,
+		Account: account, ClientToken: in.Token.Token, Image: img.ID, Type: t.Name, VCPUs: t.VCPUs,
+		MemoryMiB:    t.MemoryMiB,
+		Architecture: img.Architecture, RootName: img.RootName, Source: img.Source, UserData: in.UserData,
+		Metadata:         in.Metadata.OrDefault(img),
+		ShutdownBehavior: cmp.Or(in.ShutdownBehavior, "stop"), NoTerminate: in.NoTerminate, NoStop: in.NoStop,
+		NoRecovery: in.NoRecovery, Monitoring: in.Monitoring,
+		EBSOptimized: in.EBSOptimized, CanHibernate: in.CanHibernate, State: records.Pending,
+		Desired: records.Running, Boot: 1,
 	}
 	if t.Credits != "" {
 		i.CPUCredits = cmp.Or(in.CPUCredits, t.Credits)
 	} else if in.CPUCredits != "" {
-		return nil, nil, errs.New(errs.Invalid, records.InvalidCombination, "The instance type %s does not support CPU credits.", t.Name)
+		return nil, nil, errs.New(errs.Invalid, records.InvalidCombination,
+			"The instance type %s does not support CPU credits.", t.Name)
 	}
 	if in.Key != "" {
 		k, err := s.cfg.Keys(v, account, in.Key)

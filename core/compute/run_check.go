@@ -18,20 +18,25 @@ func (in *RunInput) check() error {
 	case in.Image == "":
 		return errs.New(errs.Invalid, records.MissingParameter, "The request must contain the parameter ImageId")
 	case in.Min < 1:
-		return records.InvalidValuef("Value (%d) for parameter minCount is invalid. Min value must be at least 1.", in.Min)
+		return records.InvalidValuef("Value (%d) for parameter minCount is invalid. Min value must be at least 1.",
+			in.Min)
 	case in.Max < in.Min:
-		return records.InvalidValuef("Value (%d) for parameter maxCount is invalid. It must be at least the minCount of %d.", in.Max, in.Min)
+		return records.InvalidValuef("Value (%d) for parameter maxCount is invalid. It must be at least the "+
+			"minCount of %d.", in.Max, in.Min)
 	case in.Max > MaxRun:
-		return errs.New(errs.Limit, records.RequestLimit, "One request makes at most %d instances, not %d.", MaxRun, in.Max)
+		return errs.New(errs.Limit, records.RequestLimit,
+			"One request makes at most %d instances, not %d.", MaxRun, in.Max)
 	case len(in.UserData) > MaxUserData:
 		return records.InvalidValuef("User data is limited to %d bytes", MaxUserData)
 	case len(in.Interfaces) == 0:
-		return errs.New(errs.Invalid, records.MissingParameter, "The request must contain the parameter NetworkInterface")
+		return errs.New(errs.Invalid, records.MissingParameter,
+			"The request must contain the parameter NetworkInterface")
 	}
 	switch in.ShutdownBehavior {
 	case "", "stop", "terminate":
 	default:
-		return records.InvalidValuef("Value (%s) for parameter instanceInitiatedShutdownBehavior is invalid. Unknown instance initiated shutdown behavior.", in.ShutdownBehavior)
+		return records.InvalidValuef("Value (%s) for parameter instanceInitiatedShutdownBehavior is invalid. Unknown "+
+			"instance initiated shutdown behavior.", in.ShutdownBehavior)
 	}
 	switch in.CPUCredits {
 	case "", "standard", "unlimited":
@@ -45,7 +50,8 @@ func (in *RunInput) check() error {
 }
 
 func invalidCredits(value string) error {
-	return errs.New(errs.Invalid, records.InvalidCredits, "The CPU credits '%s' are invalid. Valid values are standard and unlimited.", value)
+	return errs.New(errs.Invalid, records.InvalidCredits,
+		"The CPU credits '%s' are invalid. Valid values are standard and unlimited.", value)
 }
 
 func (in *RunInput) checkInterfaces() error {
@@ -53,11 +59,13 @@ func (in *RunInput) checkInterfaces() error {
 	for n := range in.Interfaces {
 		r := &in.Interfaces[n]
 		if at[r.DeviceIndex] {
-			return records.InvalidValuef("Each network interface requires a unique device index; %d is given twice.", r.DeviceIndex)
+			return records.InvalidValuef("Each network interface requires a unique device index; %d is given twice.",
+				r.DeviceIndex)
 		}
 		at[r.DeviceIndex] = true
 		if in.Max > 1 && (r.Existing != "" || r.Private.IsValid() || len(r.Secondary) > 0) {
-			return records.InvalidCombinationf("An existing network interface or a private address cannot be specified when more than one instance is launched.")
+			return records.InvalidCombinationf("An existing network interface or a private address cannot be " +
+				"specified when more than one instance is launched.")
 		}
 	}
 	if !at[0] {
@@ -67,7 +75,8 @@ func (in *RunInput) checkInterfaces() error {
 		return records.InvalidValuef("The first network interface must have the device index 0.")
 	}
 	if len(in.Interfaces) > maxInterfaces {
-		return errs.New(errs.Limit, records.AttachmentLimit, "An instance has at most %d network interfaces.", maxInterfaces)
+		return errs.New(errs.Limit, records.AttachmentLimit,
+			"An instance has at most %d network interfaces.", maxInterfaces)
 	}
 	return nil
 }

@@ -116,7 +116,8 @@ func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
 	c.services, err = controlplane.Open(ctx, controlplane.Config{
 		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: t.TempDir(), Quotas: q,
 		Types: func(name string) (compute.InstanceType, bool) {
-			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}}, name == "t3.nano"
+			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}},
+				name == "t3.nano"
 		},
 		Keys: func(kv.View, string, string) (compute.KeyPair, error) {
 			return compute.KeyPair{}, errors.New("no keys")
@@ -129,7 +130,8 @@ func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
 	c.Service = c.services.Instances
 	_, root := people.Root()
 	c.who = root.Principal
-	if _, err := c.services.Hosting.SetHost(ctx, records.Host{ID: host, Zones: []string{"us-east-1a"}, Architecture: "x86_64", State: records.HostUp, VCPUs: vcpus, MemoryMiB: mib}); err != nil {
+	if _, err := c.services.Hosting.SetHost(ctx, records.Host{ID: host, Zones: []string{"us-east-1a"},
+		Architecture: "x86_64", State: records.HostUp, VCPUs: vcpus, MemoryMiB: mib}); err != nil {
 		t.Fatal(err)
 	}
 	parts := []image.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
@@ -156,11 +158,12 @@ func (c *cloud) sweep(ctx context.Context) error {
 }
 
 func (c *cloud) input(least, most int) *compute.RunInput {
-	return &compute.RunInput{Image: c.image, Type: "t3.nano", Min: least, Max: most, Interfaces: []compute.InterfaceRequest{{}}}
+	return &compute.RunInput{Image: c.image, Type: "t3.nano", Min: least, Max: most,
+		Interfaces: []compute.InterfaceRequest{{}}}
 }
 
-// Many calls at once: the host is filled to the last place and never beyond, each instance has an address of its own, and
-// what ends makes room again.
+// Many calls at once: the host is filled to the last place and never beyond, each instance has an address of its own,
+// and what ends makes room again.
 func TestRacesForTheLastPlace(t *testing.T) {
 	const places = 20
 	c := open(t, 2*places, 1<<20, records.DefaultQuotas())
@@ -200,7 +203,8 @@ func TestRacesForTheLastPlace(t *testing.T) {
 			if _, err := c.Terminate(ctx, c.who.AccountID, []string{i.ID}); err != nil {
 				t.Fatal(err)
 			}
-			if err := c.services.Hosting.Report(ctx, i.Account, i.ID, records.Observation{Kind: records.ObservedGone}); err != nil {
+			if err := c.services.Hosting.Report(ctx, i.Account, i.ID,
+				records.Observation{Kind: records.ObservedGone}); err != nil {
 				t.Fatal(err)
 			}
 			if len(c.nets.InterfacesOf(i.ID)) != 0 {
@@ -257,7 +261,8 @@ func TestStoppedInstancesReleaseCapacity(t *testing.T) {
 // A call that is made again with its token gets what the first one made, however many at once.
 func TestClientTokenLaunchesOnce(t *testing.T) {
 	c := open(t, 1000, 1<<20, records.DefaultQuotas())
-	tok := idempotency.Token{Account: c.who.AccountID, Action: "RunInstances", Token: "once", Hash: [32]byte{1}, Time: time.Now()}
+	tok := idempotency.Token{Account: c.who.AccountID, Action: "RunInstances", Token: "once", Hash: [32]byte{1},
+		Time: time.Now()}
 	var mu sync.Mutex
 	seen := map[string]int{}
 	var work sync.WaitGroup
@@ -302,7 +307,8 @@ func TestDeregisteredImagesServeTheirInstances(t *testing.T) {
 	if _, err := c.Terminate(ctx, i.Account, []string{i.ID}); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.services.Hosting.Report(ctx, i.Account, i.ID, records.Observation{Kind: records.ObservedGone}); err != nil {
+	if err := c.services.Hosting.Report(ctx, i.Account, i.ID,
+		records.Observation{Kind: records.ObservedGone}); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.sweep(ctx); err != nil || c.objects.len() != 0 {

@@ -20,7 +20,8 @@ type Config struct {
 	Types func(name string) (InstanceType, bool)
 	// Keys finds a key pair of an account in the view of the transaction. Its error is returned to the client.
 	Keys func(v kv.View, account, name string) (KeyPair, error)
-	// Console reads the last most bytes of an instance's serial console from its host. It is nil if there are no consoles.
+	// Console reads the last most bytes of an instance's serial console from its host. It is nil if there are no
+	// consoles.
 	Console func(ctx context.Context, host, instance string, most int) (Console, error)
 	// Screenshot gets a JPEG picture of an instance's display from its host, or nothing if the instance has no display.
 	Screenshot func(ctx context.Context, host, instance string, wake bool) ([]byte, error)
@@ -49,7 +50,8 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 func (s *Service) Controllers(metrics *controller.Metrics) []func(context.Context) {
 	return []func(context.Context){
 		controller.New(controller.Config[controller.Singleton]{
-			Name: "terminated-instances", Reconcile: controller.Job(s.ForgetTerminated), Logger: s.cfg.Logger, Metrics: metrics,
+			Name: "terminated-instances", Reconcile: controller.Job(s.ForgetTerminated), Logger: s.cfg.Logger,
+			Metrics: metrics,
 			Sources: []controller.Source[controller.Singleton]{controller.Every(sweepInterval)},
 		}).Run,
 	}

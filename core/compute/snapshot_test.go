@@ -25,21 +25,25 @@ func TestChunksStayUntilTheVolumeIsFilled(t *testing.T) {
 	}
 	data := bytes.Repeat([]byte{7}, chunk.Size)
 	sum := sha256.Sum256(data)
-	if err := errors.Join(c.services.Snapshots.PutBlock(ctx, c.who, p.ID, chunk.Block{Data: data}, sum[:], 0), c.services.Snapshots.CompleteSnapshot(ctx, p.Account, p.ID, 1, nil)); err != nil {
+	if err := errors.Join(c.services.Snapshots.PutBlock(ctx, c.who, p.ID, chunk.Block{Data: data}, sum[:], 0),
+		c.services.Snapshots.CompleteSnapshot(ctx, p.Account, p.ID, 1, nil)); err != nil {
 		t.Fatal(err)
 	}
-	v, err := c.CreateVolume(ctx, c.who, &compute.VolumeInput{Zone: "us-east-1a", Disk: compute.DiskRequest{Snapshot: p.ID}})
+	v, err := c.CreateVolume(ctx, c.who,
+		&compute.VolumeInput{Zone: "us-east-1a", Disk: compute.DiskRequest{Snapshot: p.ID}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	f, err := os.Create(filepath.Join(t.TempDir(), "disk"))
-	if err := errors.Join(err, c.services.Snapshots.DeleteSnapshot(ctx, p.Account, p.ID), c.sweep(ctx), c.services.Snapshots.Restore(ctx, &v.From, f), f.Close()); err != nil {
+	if err := errors.Join(err, c.services.Snapshots.DeleteSnapshot(ctx, p.Account, p.ID), c.sweep(ctx),
+		c.services.Snapshots.Restore(ctx, &v.From, f), f.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(f.Name()); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("the volume has %d other bytes, %v", len(got), err)
 	}
-	if err := errors.Join(c.services.Hosting.VolumeCreated(ctx, v, ""), c.sweep(ctx)); err != nil || c.objects.len() != before {
+	if err := errors.Join(c.services.Hosting.VolumeCreated(ctx, v, ""), c.sweep(ctx)); err != nil ||
+		c.objects.len() != before {
 		t.Errorf("%d chunks are left, %v", c.objects.len()-before, err)
 	}
 }
@@ -54,7 +58,8 @@ func TestSeveralVolumesOfSnapshots(t *testing.T) {
 	if err := c.services.Snapshots.CompleteSnapshot(ctx, p.Account, p.ID, 0, nil); err != nil {
 		t.Fatal(err)
 	}
-	img, err := c.services.Images.RegisterSnapshots(ctx, p.Account, image.Spec{Name: "twice"}, []compute.DiskRequest{{Device: "/dev/sda1", Snapshot: p.ID}, {Device: "/dev/sdf", Snapshot: p.ID}})
+	img, err := c.services.Images.RegisterSnapshots(ctx, p.Account, image.Spec{Name: "twice"},
+		[]compute.DiskRequest{{Device: "/dev/sda1", Snapshot: p.ID}, {Device: "/dev/sdf", Snapshot: p.ID}})
 	if err != nil {
 		t.Fatal(err)
 	}

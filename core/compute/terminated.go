@@ -24,7 +24,8 @@ func (s *Service) ForgetTerminated(ctx context.Context) error {
 		var gone [][]byte
 		err := s.store.Update(ctx, "compute.ForgetTerminated", func(v kv.View, b *kv.Batch) error {
 			n, gone = 0, nil
-			until := keys.AppendUint64([]byte(records.TerminatedPrefix), uint64(records.Millis(time.Now().Add(-s.cfg.Visible))))
+			until := keys.AppendUint64([]byte(records.TerminatedPrefix),
+				uint64(records.Millis(time.Now().Add(-s.cfg.Visible))))
 			it := v.Scan(kv.ScanOptions{Lower: []byte(records.TerminatedPrefix), Upper: until})
 			for ok := it.First(); ok && n < forgetBatch; ok = it.Next() {
 				n++

@@ -12,7 +12,9 @@ import (
 )
 
 // changeVolume changes a volume for its owner.
-func (s *Service) changeVolume(ctx context.Context, op, account, id string, f func(*records.Tx, *records.Volume) error) (d *records.Volume, err error) {
+func (s *Service) changeVolume(
+	ctx context.Context, op, account, id string, f func(*records.Tx, *records.Volume) error,
+) (d *records.Volume, err error) {
 	if err := s.store.CheckHypervisor(); err != nil {
 		return nil, err
 	}
@@ -77,13 +79,14 @@ func (s *Service) Volumes(ctx context.Context, account string) ([]VolumeDescript
 	return all, controlstore.Failed("compute.Volumes", err)
 }
 
-// DeleteVolume marks a volume for deletion. Its host completes its snapshots and then deletes the files. It fails if the
-// volume is attached.
+// DeleteVolume marks a volume for deletion. Its host completes its snapshots and then deletes the files. It fails if
+// the volume is attached.
 func (s *Service) DeleteVolume(ctx context.Context, account, id string) error {
 	_, err := s.changeVolume(ctx, "compute.DeleteVolume", account, id, func(tx *records.Tx, d *records.Volume) error {
 		switch {
 		case d.Instance != "":
-			return errs.New(errs.Conflict, records.VolumeInUse, "Volume %s is currently attached to %s", id, d.Instance).On(id)
+			return errs.New(errs.Conflict, records.VolumeInUse,
+				"Volume %s is currently attached to %s", id, d.Instance).On(id)
 		case d.Deleting:
 			return records.VolumeNotFoundError(id)
 		}
@@ -132,8 +135,9 @@ func (s *Service) adoptDisks(ctx context.Context) error {
 
 // volumeOf returns the volume for a root disk.
 func volumeOf(i *records.Instance, d *records.Disk) *records.Volume {
-	v := &records.Volume{ID: d.Volume, Account: i.Account, Zone: i.Zone, Host: i.Host, SizeGiB: d.SizeGiB, Type: d.Type, Created: i.Created,
-		Origin: records.Origin{Image: i.Image, Base: i.Source.Disk}, Instance: i.ID}
+	v := &records.Volume{ID: d.Volume, Account: i.Account, Zone: i.Zone, Host: i.Host, SizeGiB: d.SizeGiB, Type: d.Type,
+		Created: i.Created,
+		Origin:  records.Origin{Image: i.Image, Base: i.Source.Disk}, Instance: i.ID}
 	setPerformance(v, &DiskRequest{})
 	return v
 }

@@ -89,7 +89,8 @@ func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest
 		at := slices.IndexFunc(all, func(x DiskRequest) bool { return shortName(x.Device) == name })
 		switch {
 		case r.Device == "":
-			return nil, errs.New(errs.Invalid, records.MissingParameter, "The request must contain the parameter BlockDeviceMapping.DeviceName")
+			return nil, errs.New(errs.Invalid, records.MissingParameter,
+				"The request must contain the parameter BlockDeviceMapping.DeviceName")
 		case !root && !deviceName.MatchString(r.Device):
 			return nil, records.InvalidMappingf("Invalid device name %s", r.Device)
 		case seen[name], !root && at == 0:
@@ -115,7 +116,8 @@ func MergeDisks(rootName string, have []records.Mapping, requested []DiskRequest
 		}
 	}
 	if volumes > MaxDisks {
-		return nil, errs.New(errs.Limit, records.AttachmentLimit, "An instance has at most %d volumes, not %d.", MaxDisks, volumes)
+		return nil, errs.New(errs.Limit, records.AttachmentLimit,
+			"An instance has at most %d volumes, not %d.", MaxDisks, volumes)
 	}
 	return all, nil
 }
@@ -154,16 +156,20 @@ func requestOf(m records.Mapping) DiskRequest {
 		}
 		return &n
 	}
-	return DiskRequest{Device: m.Device, Virtual: m.Virtual, Snapshot: m.Snapshot, SizeGiB: named(m.SizeGiB), Type: m.Type, IOPS: named(m.IOPS),
+	return DiskRequest{Device: m.Device, Virtual: m.Virtual, Snapshot: m.Snapshot, SizeGiB: named(m.SizeGiB),
+		Type: m.Type, IOPS: named(m.IOPS),
 		Throughput: named(m.Throughput), Delete: &m.Delete, Encryption: volumekey.Encryption{On: m.Encrypted}}
 }
 
 // Mapping validates a request and returns it as the mapping of an image, whose content is encrypted or not.
 func (r *DiskRequest) Mapping(encrypted bool) (records.Mapping, error) {
 	if r.Encryption.On && !encrypted || r.Encryption.Key != "" {
-		return records.Mapping{}, records.InvalidMappingf("The encryption of the device %s cannot be changed here; copy the image to do so.", r.Device)
+		return records.Mapping{},
+			records.InvalidMappingf("The encryption of the device %s cannot be changed here; copy the image to do so.",
+				r.Device)
 	}
-	m := records.Mapping{Device: r.Device, Snapshot: r.Snapshot, SizeGiB: *r.SizeGiB, Type: cmp.Or(r.Type, records.DefaultVolumeType), Delete: true, Encrypted: encrypted}
+	m := records.Mapping{Device: r.Device, Snapshot: r.Snapshot, SizeGiB: *r.SizeGiB,
+		Type: cmp.Or(r.Type, records.DefaultVolumeType), Delete: true, Encrypted: encrypted}
 	set(&m.IOPS, r.IOPS)
 	set(&m.Throughput, r.Throughput)
 	set(&m.Delete, r.Delete)
@@ -179,7 +185,8 @@ func MappingOf(d *records.Volume) records.Mapping {
 	if d.LimitBytes {
 		m.Throughput = d.Throughput
 	}
-	if t, _ := typeOfVolume(d.Type); t.maxIOPS > 0 && d.IOPS != t.baseline(d.Type) { // older rows do not say what was asked for
+	// Older rows do not say what was asked for.
+	if t, _ := typeOfVolume(d.Type); t.maxIOPS > 0 && d.IOPS != t.baseline(d.Type) {
 		m.IOPS = d.IOPS
 	}
 	if d.Throughput > gp3Throughput {
@@ -190,7 +197,8 @@ func MappingOf(d *records.Volume) records.Mapping {
 
 // CheckRoot returns an error if no instance boots from such a volume.
 func (r *DiskRequest) CheckRoot() error {
-	if t, _ := typeOfVolume(r.Type); t.noRoot { // EC2 complains of iops even if the request has none, see aws/aws-sdk#542
+	// EC2 complains of iops even if the request has none, see aws/aws-sdk#542
+	if t, _ := typeOfVolume(r.Type); t.noRoot {
 		return records.InvalidCombinationf("The parameter iops is not supported for %s volumes.", r.Type)
 	}
 	return nil
@@ -208,12 +216,15 @@ func (r *DiskRequest) check() error {
 	case r.Rate != nil && r.Snapshot == "":
 		return records.InvalidCombinationf("The parameter volumeInitializationRate requires a snapshot.")
 	case r.Rate != nil && (*r.Rate < minRate || *r.Rate > maxRate):
-		return records.InvalidValuef("Value (%d) for parameter volumeInitializationRate is invalid. It must be between %d and %d.", *r.Rate, minRate, maxRate)
+		return records.InvalidValuef("Value (%d) for parameter volumeInitializationRate is invalid. It must be "+
+			"between %d and %d.", *r.Rate, minRate, maxRate)
 	case size < t.minGiB:
-		return records.InvalidValuef("The volume size is invalid for %s volumes: %d GiB. %s volumes must be at least %d GiB in size. "+
+		return records.InvalidValuef("The volume size is invalid for %s volumes: %d GiB. %s volumes must be at least "+
+			"%d GiB in size. "+
 			"Please specify a volume size above the minimum limit", kind, size, kind, t.minGiB)
 	case size > t.maxGiB:
-		return records.InvalidValuef("Volume of %dGiB is too large for volume type %s; maximum is %dGiB", size, kind, t.maxGiB)
+		return records.InvalidValuef("Volume of %dGiB is too large for volume type %s; maximum is %dGiB", size,
+			kind, t.maxGiB)
 	}
 	return r.checkPerformance(kind, &t, size)
 }
@@ -233,7 +244,8 @@ func (r *DiskRequest) checkPerformance(kind string, t *volumeType, size int) err
 		case iops > t.maxIOPS:
 			return records.InvalidValuef("Volume iops of %d is too high; maximum is %d.", iops, t.maxIOPS)
 		case iops > max(t.perGiB*size, t.baseline(kind)):
-			return records.InvalidValuef("Iops to volume size ratio of %f is too high; maximum is %d", float64(iops)/float64(size), t.perGiB)
+			return records.InvalidValuef("Iops to volume size ratio of %f is too high; maximum is %d",
+				float64(iops)/float64(size), t.perGiB)
 		}
 	}
 	if r.Throughput == nil {
@@ -248,7 +260,8 @@ func (r *DiskRequest) checkPerformance(kind string, t *volumeType, size int) err
 	case th > gp3MostThroughput:
 		return records.InvalidValuef("Volume throughput of %d is too high; maximum is %d.", th, gp3MostThroughput)
 	case float64(th) > gp3ThroughputPerIOPS*float64(iops):
-		return records.InvalidValuef("Throughput (MiBps) to iops ratio of %f is too high; maximum is %f MiBps per iops.", float64(th)/float64(iops), gp3ThroughputPerIOPS)
+		return records.InvalidValuef("Throughput (MiBps) to iops ratio of %f is too high; maximum is %f MiBps "+
+			"per iops.", float64(th)/float64(iops), gp3ThroughputPerIOPS)
 	}
 	return nil
 }

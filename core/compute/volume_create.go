@@ -51,7 +51,8 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 			return err
 		}
 		if in.MultiAttach && d.Base.Key != "" {
-			return records.Unsupportedf("The snapshot '%s' is the disk of an imported image. Copy it to make a Multi-Attach volume of it.", r.Snapshot)
+			return records.Unsupportedf("The snapshot '%s' is the disk of an imported image. Copy it to make a "+
+				"Multi-Attach volume of it.", r.Snapshot)
 		}
 		d.Zone, d.Creating, d.MultiAttach = in.Zone, true, in.MultiAttach
 		if d.Host, err = placement.VolumeHost(tx, in.Zone); err != nil {
@@ -69,17 +70,19 @@ func (s *Service) CreateVolume(ctx context.Context, who iam.Principal, in *Volum
 
 func checkMultiAttach(d *records.Volume) error {
 	if d.MultiAttach && d.Type != "io1" && d.Type != "io2" {
-		return records.InvalidCombinationf("The parameter multi-attach-enabled is not supported for %s volumes.", d.Type)
+		return records.InvalidCombinationf("The parameter multi-attach-enabled is not supported for %s volumes.",
+			d.Type)
 	}
 	return nil
 }
 
-// ResolveDisk finds the snapshot of a request, fills in the size and validates the request. The snapshots of img, which may
-// be nil, need no permission of their own. tooSmall is the code for a volume that cannot hold its snapshot.
+// ResolveDisk finds the snapshot of a request, fills in the size and validates the request. The snapshots of img, which
+// may be nil, need no permission of their own. tooSmall is the code for a volume that cannot hold its snapshot.
 func ResolveDisk(tx *records.Tx, r *DiskRequest, img *records.Image, tooSmall errs.Reason) (err error) {
 	if r.Snapshot == "" {
 		if r.SizeGiB == nil {
-			return errs.New(errs.Invalid, records.MissingParameter, "The request must contain the parameter size or snapshotId")
+			return errs.New(errs.Invalid, records.MissingParameter,
+				"The request must contain the parameter size or snapshotId")
 		}
 		return r.check()
 	}
@@ -90,14 +93,19 @@ func ResolveDisk(tx *records.Tx, r *DiskRequest, img *records.Image, tooSmall er
 		r.SizeGiB = &r.Source.SizeGiB
 	}
 	if size := *r.SizeGiB; size > 0 && size < r.Source.SizeGiB {
-		return errs.New(errs.Invalid, tooSmall, "Volume of size %dGB is smaller than snapshot '%s', expect size >= %dGB", size, r.Snapshot, r.Source.SizeGiB)
+		return errs.New(errs.Invalid, tooSmall,
+			"Volume of size %dGB is smaller than snapshot '%s', expect size >= %dGB", size, r.Snapshot,
+			r.Source.SizeGiB)
 	}
 	return r.check()
 }
 
 // newVolume returns the volume for a request that was resolved.
-func (s *Service) newVolume(ctx context.Context, tx *records.Tx, who iam.Principal, r *DiskRequest) (d *records.Volume, err error) {
-	d = &records.Volume{ID: ids.New(ids.Volume), Account: tx.Account, SizeGiB: *r.SizeGiB, Type: cmp.Or(r.Type, records.DefaultVolumeType), Created: records.Millis(tx.Now)}
+func (s *Service) newVolume(
+	ctx context.Context, tx *records.Tx, who iam.Principal, r *DiskRequest,
+) (d *records.Volume, err error) {
+	d = &records.Volume{ID: ids.New(ids.Volume), Account: tx.Account, SizeGiB: *r.SizeGiB,
+		Type: cmp.Or(r.Type, records.DefaultVolumeType), Created: records.Millis(tx.Now)}
 	d.Snapshot = r.Snapshot
 	setPerformance(d, r)
 	set(&d.FillRate, r.Rate)
@@ -136,7 +144,10 @@ func launchDisks(tx *records.Tx, img *records.Image, requested []DiskRequest) ([
 }
 
 // addDisks makes the volumes of a new instance, whose host and zone are chosen.
-func (s *Service) addDisks(ctx context.Context, tx *records.Tx, who iam.Principal, i *records.Instance, img *records.Image, all []DiskRequest, tagged tags.Set) error {
+func (s *Service) addDisks(
+	ctx context.Context, tx *records.Tx, who iam.Principal, i *records.Instance, img *records.Image, all []DiskRequest,
+	tagged tags.Set,
+) error {
 	for n := range all {
 		r := &all[n]
 		d, err := s.newVolume(ctx, tx, who, r)
@@ -152,24 +163,30 @@ func (s *Service) addDisks(ctx context.Context, tx *records.Tx, who iam.Principa
 			return err
 		}
 		tx.AddVolume(d, tagged)
-		i.Disks = append(i.Disks, records.Disk{Device: r.Device, Volume: d.ID, SizeGiB: d.SizeGiB, Type: d.Type, Delete: r.Delete == nil || *r.Delete, Attached: i.Created})
+		i.Disks = append(i.Disks, records.Disk{Device: r.Device, Volume: d.ID, SizeGiB: d.SizeGiB, Type: d.Type,
+			Delete: r.Delete == nil || *r.Delete, Attached: i.Created})
 	}
 	return nil
 }
 
 // ModifyVolume changes the size, the type, the IOPS and the throughput of a volume, as far as r names them.
-func (s *Service) ModifyVolume(ctx context.Context, account, id string, r DiskRequest, multiAttach *bool) (*records.Volume, error) {
+func (s *Service) ModifyVolume(
+	ctx context.Context, account, id string, r DiskRequest, multiAttach *bool,
+) (*records.Volume, error) {
 	if r == (DiskRequest{}) && multiAttach == nil {
-		return nil, records.InvalidValuef("Invalid input: Must specify at least one of size, type, iops, throughput or multi-attach.")
+		return nil, records.InvalidValuef("Invalid input: Must specify at least one of size, type, iops, throughput " +
+			"or multi-attach.")
 	}
 	return s.changeVolume(ctx, "compute.ModifyVolume", account, id, func(tx *records.Tx, d *records.Volume) error {
 		switch {
 		case !d.Usable():
 			return records.VolumeStateError(d)
 		case multiAttach != nil && *multiAttach != d.MultiAttach:
-			return records.Unsupportedf("Multi-Attach is chosen when a volume is made. Make another volume from a snapshot of this one.")
+			return records.Unsupportedf("Multi-Attach is chosen when a volume is made. Make another volume from a " +
+				"snapshot of this one.")
 		case d.Modifying():
-			return errs.New(errs.Conflict, records.IncorrectModification, "Cannot modify volume %s in modification state MODIFYING", id).On(id)
+			return errs.New(errs.Conflict, records.IncorrectModification,
+				"Cannot modify volume %s in modification state MODIFYING", id).On(id)
 		case r.SizeGiB != nil && *r.SizeGiB < d.SizeGiB:
 			return records.InvalidValuef("New size cannot be smaller than existing size")
 		}
@@ -187,7 +204,8 @@ func (s *Service) ModifyVolume(ctx context.Context, account, id string, r DiskRe
 				return records.InvalidValuef("A root volume cannot be of the type %s.", r.Type)
 			}
 		}
-		d.Modification = records.Modification{Number: d.Modification.Number + 1, Started: records.Millis(tx.Now), SizeGiB: d.SizeGiB, Type: d.Type, IOPS: d.IOPS, Throughput: d.Throughput}
+		d.Modification = records.Modification{Number: d.Modification.Number + 1, Started: records.Millis(tx.Now),
+			SizeGiB: d.SizeGiB, Type: d.Type, IOPS: d.IOPS, Throughput: d.Throughput}
 		d.SizeGiB, d.Type = *to.SizeGiB, to.Type
 		setPerformance(d, &to)
 		return checkMultiAttach(d)
@@ -203,13 +221,15 @@ func (s *Service) SetAutoEnableIO(ctx context.Context, account, id string, on bo
 	return err
 }
 
-// useFastRestore lays a new volume on its host's copy of its snapshot, if there is one. A volume that is to be encrypted gets
-// blocks of its own.
+// useFastRestore lays a new volume on its host's copy of its snapshot, if there is one. A volume that is to be
+// encrypted gets blocks of its own.
 func useFastRestore(tx *records.Tx, d *records.Volume) error {
 	if d.From.Snapshot == "" || d.MultiAttach || d.FillRate != 0 || d.Key.Encrypted() {
 		return nil
 	}
-	return records.Scan(tx.View, records.FastRestorePrefix+d.Account+d.From.Snapshot, func(_ []byte, f *records.FastRestore) error {
+	return records.Scan(tx.View, records.FastRestorePrefix+d.Account+d.From.Snapshot, func(
+		_ []byte, f *records.FastRestore,
+	) error {
 		if f.Zone == d.Zone && f.Host == d.Host && f.Enabled != 0 {
 			d.Overlay, d.FastRestored = true, true
 		}

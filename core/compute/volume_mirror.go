@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// A volume has its files on its Host, and may have a copy on a MirrorHost: its mirror, or the host that it moves to. Host
-// changes only by PromoteMirror, and only while the copy is InSync. A host that is neither any more gets a row that tells it to remove
-// its files.
+// A volume has its files on its Host, and may have a copy on a MirrorHost: its mirror, or the host that it moves to.
+// Host changes only by PromoteMirror, and only while the copy is InSync. A host that is neither any more gets a row
+// that tells it to remove its files.
 
 // MirrorTag is the tag that says whether a volume is mirrored: true or false. Without it, Settings.Mirror decides.
 const MirrorTag = "aureole:mirror"
@@ -34,9 +34,11 @@ func chooseMirrored(tx *records.Tx, d *records.Volume, tagged tags.Set) error {
 	return nil
 }
 
-// ApplyMirrorTag gives the volumes among resources a mirror if the tags ask for it, and refuses tags that would say what is not
-// so. With dry it only checks.
-func (s *Service) ApplyMirrorTag(ctx context.Context, account string, resources []string, list []tags.Tag, dry bool) error {
+// ApplyMirrorTag gives the volumes among resources a mirror if the tags ask for it, and refuses tags that would say
+// what is not so. With dry it only checks.
+func (s *Service) ApplyMirrorTag(
+	ctx context.Context, account string, resources []string, list []tags.Tag, dry bool,
+) error {
 	n := slices.IndexFunc(list, func(t tags.Tag) bool { return t.Key == MirrorTag })
 	for _, id := range resources {
 		if n < 0 || !strings.HasPrefix(id, "vol-") {
@@ -52,11 +54,13 @@ func (s *Service) ApplyMirrorTag(ctx context.Context, account string, resources 
 			case err != nil, d.Mirrored == was:
 				return false, err
 			case was:
-				return false, records.Unsupportedf("A mirror cannot be removed. Make another volume from a snapshot of '%s'.", id)
+				return false,
+					records.Unsupportedf("A mirror cannot be removed. Make another volume from a snapshot of '%s'.", id)
 			case d.State() != "available" || d.MirrorHost != "" || d.Modifying(),
 				d.LayerState() != records.LayersIdle, d.FillState() != records.FillNone:
 				// Whoever has its files open would write past the mirror.
-				return false, errs.New(errs.Conflict, records.WrongState, "The volume '%s' must be detached and idle to get a mirror.", id).On(id)
+				return false, errs.New(errs.Conflict, records.WrongState,
+					"The volume '%s' must be detached and idle to get a mirror.", id).On(id)
 			}
 			return !dry, nil
 		})

@@ -78,7 +78,8 @@ func TestRecoveryNeedsCapacity(t *testing.T) {
 	noError(t, err)
 	i := res.Instances[0]
 	second := c.mirrorRoot(t, i).MirrorHost
-	noError(t, c.services.Hosting.Report(ctx, i.Account, i.ID, records.Observation{Kind: records.ObservedFenced, Boot: i.Boot}))
+	noError(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
+		records.Observation{Kind: records.ObservedFenced, Boot: i.Boot}))
 	bound, err := c.services.Hosting.InstancesOn(ctx, i.Host)
 	noError(t, err)
 	if to, err := c.services.Hosting.RecoveryHosts(ctx, bound); err != nil || to[i.ID] != second {
@@ -101,7 +102,8 @@ func TestStartOnDeadHostMovesToTheMirror(t *testing.T) {
 		noError(t, err)
 		i := res.Instances[0]
 		second := c.mirrorRoot(t, i).MirrorHost
-		noError(t, c.services.Hosting.Report(ctx, i.Account, i.ID, records.Observation{Kind: records.ObservedShutdown, Boot: i.Boot}))
+		noError(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
+			records.Observation{Kind: records.ObservedShutdown, Boot: i.Boot}))
 		noError(t, c.services.Hosting.RenewLease(ctx, i.Host, time.Second, true))
 		_, err = c.Start(ctx, i.Account, []string{i.ID})
 		noError(t, err)

@@ -25,7 +25,8 @@ func (c *cloud) end(t *testing.T, i *records.Instance) {
 	if _, err := c.Terminate(t.Context(), i.Account, []string{i.ID}); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.services.Hosting.Report(t.Context(), i.Account, i.ID, records.Observation{Kind: records.ObservedGone}); err != nil {
+	if err := c.services.Hosting.Report(t.Context(), i.Account, i.ID,
+		records.Observation{Kind: records.ObservedGone}); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -56,7 +57,8 @@ func TestVolumesOutliveTheirInstance(t *testing.T) {
 	}
 	i := res.Instances[0]
 	root, data := i.Disks[0].Volume, i.Disks[1].Volume
-	if all := c.volumes(t); len(all) != 2 || all[root].Instance != i.ID || all[data].Disks[i.ID].Device != "/dev/sdf" || all[data].SizeGiB != 5 || all[data].Host != host {
+	if all := c.volumes(t); len(all) != 2 || all[root].Instance != i.ID || all[data].Disks[i.ID].Device != "/dev/sdf" ||
+		all[data].SizeGiB != 5 || all[data].Host != host {
 		t.Fatalf("%+v", all)
 	}
 	if _, err := c.Run(ctx, c.who, c.withDisk(false)); errs.ReasonOf(err) != records.VolumeLimit {

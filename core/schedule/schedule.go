@@ -1,6 +1,6 @@
-// Package schedule chooses the host of an instance. It is pure: it is told what hosts there are and what an instance needs,
-// and says which host fits best, or why none does. Whoever binds the instance to the host does so on condition that the
-// capacity is still free.
+// Package schedule chooses the host of an instance. It is pure: it is told what hosts there are and what an instance
+// needs, and says which host fits best, or why none does. Whoever binds the instance to the host does so on condition
+// that the capacity is still free.
 package schedule
 
 import (
@@ -90,9 +90,9 @@ func (h *Host) unfit(r *Request) string {
 	return ""
 }
 
-// Pick returns the place of the best host for r, or a *Refusal. Of the hosts that fit, the one with the largest share left of
-// what is scarcest on it wins, which spreads instances; equals are told apart by id, so that the choice is the same everywhere.
-// Before that count, in this order: that a host responds, Near, and Prefer.
+// Pick returns the place of the best host for r, or a *Refusal. Of the hosts that fit, the one with the largest share
+// left of what is scarcest on it wins, which spreads instances; equals are told apart by id, so that the choice is the
+// same everywhere. Before that count, in this order: that a host responds, Near, and Prefer.
 func Pick(hosts []Host, r Request) (int, error) {
 	best := -1
 	var bestLeft float64

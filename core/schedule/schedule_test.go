@@ -13,10 +13,12 @@ import (
 )
 
 func host(id string, vcpus, mib int64) schedule.Host {
-	return schedule.Host{ID: id, Zones: []string{"z", "a"}, Architecture: "x86_64", Up: true, VCPUs: vcpus, MemoryMiB: mib}
+	return schedule.Host{ID: id, Zones: []string{"z", "a"}, Architecture: "x86_64", Up: true, VCPUs: vcpus,
+		MemoryMiB: mib}
 }
 
-// TestPlacementRules runs the files in testdata; the flag -rewrite updates their expected output. There are two commands:
+// TestPlacementRules runs the files in testdata; the flag -rewrite updates their expected output. There are two
+// commands:
 //
 //	hosts    replaces the hosts. Each line has an id and the settings that differ from an empty host in zone a with
 //	         8 vCPUs and 8192 MiB.

@@ -118,8 +118,9 @@ func Open(ctx context.Context, c Config) (_ *Services, err error) {
 
 // runControllers runs all controllers until ctx is done.
 func (s *Services) runControllers(ctx context.Context, m *controller.Metrics) {
-	controller.RunAll(ctx, slices.Concat(s.Instances.Controllers(m), s.Snapshots.Controllers(m), s.Images.Controllers(m),
-		s.RecycleBin.Controllers(m), s.Hosting.Controllers(m))...)
+	controller.RunAll(ctx,
+		slices.Concat(s.Instances.Controllers(m), s.Snapshots.Controllers(m), s.Images.Controllers(m),
+			s.RecycleBin.Controllers(m), s.Hosting.Controllers(m))...)
 }
 
 // Close stops the controllers and waits until they have ended. The instances keep running.

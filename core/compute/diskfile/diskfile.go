@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// Objects gives access to S3: to a bucket of the system, which holds the images, and to the buckets of users, for imports.
+// Objects gives access to S3: to a bucket of the system, which holds the images, and to the buckets of users, for
+// imports.
 type Objects interface {
 	// Put stores an object of the system's bucket, durably.
 	Put(ctx context.Context, key string, body io.Reader, size int64) error
@@ -31,8 +32,8 @@ type Inspector interface {
 	// Inspect returns the format and the virtual size of the disk image in a local file. It returns a DiskError if
 	// machines cannot run from the image.
 	Inspect(ctx context.Context, path string) (format string, virtual int64, err error)
-	// Convert writes the disk image from to the file to, compactly and in a format that machines run from. It returns that
-	// format.
+	// Convert writes the disk image from to the file to, compactly and in a format that machines run from. It returns
+	// that format.
 	Convert(ctx context.Context, from, to string) (format string, err error)
 	// Open opens a disk image that machines run from, for the blocks that hold data.
 	Open(ctx context.Context, path string) (chunk.Source, error)
@@ -52,8 +53,8 @@ func (s Scratch) Path(name string) (string, error) {
 	return path, nil
 }
 
-// WriteTemp writes body to a temporary file and returns its path, also if there is an error, so that the caller can remove
-// it.
+// WriteTemp writes body to a temporary file and returns its path, also if there is an error, so that the caller can
+// remove it.
 func (s Scratch) WriteTemp(ctx context.Context, name string, body io.Reader) (string, error) {
 	path, err := s.Path(name)
 	if err != nil {

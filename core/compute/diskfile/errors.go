@@ -26,5 +26,6 @@ func BadDiskError(verb string, err error) error {
 	if errors.As(err, &d) {
 		text = d.Text
 	}
-	return &errs.E{Kind: errs.Invalid, Reason: "InvalidDiskImage", Msg: "The disk image cannot be " + verb + ": " + text + ".", Err: err}
+	return &errs.E{Kind: errs.Invalid, Reason: "InvalidDiskImage", Msg: "The disk image cannot be " + verb + ": " +
+		text + ".", Err: err}
 }

@@ -37,7 +37,8 @@ func (s *Service) assigned(ctx context.Context, host string) ([]*records.Instanc
 	return all, err
 }
 
-// InstanceOn returns an instance of a host by its id alone, or nil if the instance is not, or no longer, assigned to the host.
+// InstanceOn returns an instance of a host by its id alone, or nil if the instance is not, or no longer, assigned to
+// the host.
 func (s *Service) InstanceOn(ctx context.Context, host, id string) (*records.Instance, error) {
 	i, err := s.Assigned(ctx, host, id)
 	if i == nil || i.Host != host {

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// SetHost stores the capacity and the state of a host. It returns what was stored before, with an empty ID if the host is
-// new. A stored BootID stays until [Service.HostBooted].
+// SetHost stores the capacity and the state of a host. It returns what was stored before, with an empty ID if the host
+// is new. A stored BootID stays until [Service.HostBooted].
 func (s *Service) SetHost(ctx context.Context, h records.Host) (before records.Host, err error) {
 	if h.ID == "" || strings.ContainsAny(h.ID, "/\x00") {
 		return records.Host{}, fmt.Errorf("compute: host id %q", h.ID)
@@ -33,7 +33,8 @@ func (s *Service) SetHost(ctx context.Context, h records.Host) (before records.H
 			return err
 		}
 		h := h
-		h.Cordoned, h.Draining, h.Removed, h.DrainedAt, h.LostAt = before.Cordoned, before.Draining, before.Removed, before.DrainedAt, before.LostAt
+		h.Cordoned, h.Draining, h.Removed, h.DrainedAt, h.LostAt = before.Cordoned, before.Draining, before.Removed,
+			before.DrainedAt, before.LostAt
 		h.BootID = cmp.Or(before.BootID, h.BootID)
 		if before.State == records.HostLost {
 			h.State = records.HostLost
@@ -84,7 +85,8 @@ func (s *Service) DrainHost(ctx context.Context, id string, again bool) error {
 	})
 }
 
-// RemoveHost says that a host is off for good. Once its lease has ended, instances that cannot be recovered are stopped.
+// RemoveHost says that a host is off for good. Once its lease has ended, instances that cannot be recovered are
+// stopped.
 func (s *Service) RemoveHost(ctx context.Context, id string) error {
 	return s.changeHost(ctx, id, func(h *records.Host) { h.Removed, h.Address = true, "" })
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Delay records why an instance is still pending. The owner sees the text as the StateReason until the instance runs. boot
-// is the number of the start that is delayed; Delay changes nothing if the instance has been started again since.
+// Delay records why an instance is still pending. The owner sees the text as the StateReason until the instance runs.
+// boot is the number of the start that is delayed; Delay changes nothing if the instance has been started again since.
 func (s *Service) Delay(ctx context.Context, account, id string, boot uint32, text string) error {
 	return s.store.Update(ctx, "compute.Delay", func(v kv.View, b *kv.Batch) error {
 		i, rev, err := records.GetInstance(v, account, id)
@@ -69,7 +69,9 @@ func observe(tx *records.Tx, i *records.Instance, observation records.Observatio
 
 // ReportAttachment records whether an instance has a volume, after its host has worked on the attachment observed. An
 // attachment that failed is removed. It changes nothing if the owner has asked for something else since.
-func (s *Service) ReportAttachment(ctx context.Context, account, instance string, observed records.Disk, has bool) error {
+func (s *Service) ReportAttachment(
+	ctx context.Context, account, instance string, observed records.Disk, has bool,
+) error {
 	return s.reportVolumes(ctx, account, []string{observed.Volume}, func(tx *records.Tx, d *records.Volume) error {
 		return tx.UpdateInstance(instance, func(i *records.Instance) error {
 			switch disk := i.Attachment(d.ID); {

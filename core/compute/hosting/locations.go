@@ -29,7 +29,8 @@ type Locations struct {
 
 // FollowLocations reads the hosts and the instances, and follows them until Close.
 func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Locations, error) {
-	l := &Locations{log: log, changed: make(chan struct{}, 1), addresses: map[string]string{}, hosts: map[string]string{}}
+	l := &Locations{log: log, changed: make(chan struct{}, 1), addresses: map[string]string{},
+		hosts: map[string]string{}}
 	for _, m := range []controlstore.Memory{
 		l.memory(records.HostPrefix, 0, l.addresses, func(row []byte) (string, error) {
 			var h records.Host
@@ -41,7 +42,8 @@ func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Lo
 		}),
 		l.memory(records.InstancePrefix, records.AccountIDLength, l.hosts, func(row []byte) (string, error) {
 			var i records.Instance
-			if err := records.Schema.Decode(row, &i); err != nil || i.State == records.Stopped || i.State == records.Terminated {
+			if err := records.Schema.Decode(row, &i); err != nil || i.State == records.Stopped ||
+				i.State == records.Terminated {
 				return "", err
 			}
 			return i.Host, nil
@@ -58,7 +60,9 @@ func FollowLocations(ctx context.Context, store kv.Store, log *slog.Logger) (*Lo
 }
 
 // memory keeps one field of the rows with a prefix in a map, unless it is empty. Ids begin skip bytes after the prefix.
-func (l *Locations) memory(prefix string, skip int, into map[string]string, field func(row []byte) (string, error)) controlstore.Memory {
+func (l *Locations) memory(
+	prefix string, skip int, into map[string]string, field func(row []byte) (string, error),
+) controlstore.Memory {
 	set := func(key, row []byte) { // a nil row was deleted
 		if len(key) < len(prefix)+skip || !strings.HasPrefix(string(key), prefix) {
 			return

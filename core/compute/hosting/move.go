@@ -10,17 +10,20 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A move begins when a commit sets MoveTo and reserves capacity there. The host that has the instance copies it, and calls
-// FinishMove or FailMove. The guest may run only on Host, so never on both.
+// A move begins when a commit sets MoveTo and reserves capacity there. The host that has the instance copies it, and
+// calls FinishMove or FailMove. The guest may run only on Host, so never on both.
 
 // maxMoves is how many instances leave a draining host at a time.
 const maxMoves = 2
 
 // updateInstance calls f with an instance as it is now, unless it was started or moved since it was seen.
-func (s *Service) updateInstance(ctx context.Context, observed *records.Instance, f func(*records.Tx, *records.Instance) (changed bool, err error)) error {
+func (s *Service) updateInstance(
+	ctx context.Context, observed *records.Instance, f func(*records.Tx, *records.Instance) (changed bool, err error),
+) error {
 	return s.store.Update(ctx, "compute.Move", func(v kv.View, b *kv.Batch) error {
 		i, rev, err := records.GetInstance(v, observed.Account, observed.ID)
-		if err != nil || i.Host != observed.Host || i.Boot != observed.Boot || i.MoveTo != observed.MoveTo || i.MoveNumber != observed.MoveNumber {
+		if err != nil || i.Host != observed.Host || i.Boot != observed.Boot || i.MoveTo != observed.MoveTo ||
+			i.MoveNumber != observed.MoveNumber {
 			return records.IgnoreNotFound(err)
 		}
 		before, tx := *i, s.store.Begin(v, b, i.Account)
@@ -44,7 +47,10 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 			continue
 		}
 		err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
-			if i.State != records.Running && i.State != records.Stopped || i.Imaging != "" || slices.ContainsFunc(i.Disks, func(d records.Disk) bool { return d.State != "" }) {
+			if i.State != records.Running && i.State != records.Stopped || i.Imaging != "" ||
+				slices.ContainsFunc(i.Disks, func(d records.Disk) bool {
+					return d.State != ""
+				}) {
 				return false, nil
 			}
 			why, err := placement.BeginMove(tx, i)
@@ -61,8 +67,8 @@ func (s *Service) drain(ctx context.Context, h *records.HostUsage) error {
 	}))
 }
 
-// FinishMove gives an instance to the host that it moves to. It does nothing if the move was cancelled since the instance was
-// seen, and cancels it if the instance has other volumes by now.
+// FinishMove gives an instance to the host that it moves to. It does nothing if the move was cancelled since the
+// instance was seen, and cancels it if the instance has other volumes by now.
 func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) error {
 	return s.updateInstance(ctx, observed, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		if i.MoveTo == "" {
@@ -77,8 +83,8 @@ func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) er
 	})
 }
 
-// FailMove says that an instance cannot move as it is. A running one is stopped, moved and started, and keeps its addresses.
-// Another one stays where it is until its host is drained again.
+// FailMove says that an instance cannot move as it is. A running one is stopped, moved and started, and keeps its
+// addresses. Another one stays where it is until its host is drained again.
 func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why string) error {
 	return s.updateInstance(ctx, observed, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		from, err := records.GetHost(tx.View, i.Host)
@@ -99,7 +105,8 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 		i.Enter(records.Stopping, tx.Now)
 		i.Desired, i.Restart = records.Stopped, true
 		i.MoveNumber++
-		i.Reason, i.TransitionReason = records.NewReason(records.ReasonScheduledStop, "Stopped for maintenance of its host; it starts again on another one"), records.ReasonScheduledStop
+		i.Reason, i.TransitionReason = records.NewReason(records.ReasonScheduledStop,
+			"Stopped for maintenance of its host; it starts again on another one"), records.ReasonScheduledStop
 		return true, nil
 	})
 }

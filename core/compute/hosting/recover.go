@@ -61,7 +61,9 @@ func (s *Service) reconcileLostHost(ctx context.Context, h *records.HostUsage) e
 	for _, i := range all {
 		switch {
 		case i.Host != h.ID:
-			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) { return true, placement.CancelMove(tx, i) }))
+			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
+				return true, placement.CancelMove(tx, i)
+			}))
 		case i.State == records.Stopped: // it changes its host when it is started
 		case i.Fenced || h.Removed:
 			err = errors.Join(err, s.updateInstance(ctx, i, func(tx *records.Tx, i *records.Instance) (bool, error) {
@@ -92,8 +94,10 @@ func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) 
 			i.Enter(records.Stopped, tx.Now)
 			_, _ = i.Start(tx.Now) // a stopped instance can always start
 			i.Fenced = true
-			i.Reason = records.NewReason(records.ReasonInternal, hostUnreachable+"; the instance is recovered on another one")
-			i.TransitionReason = "Recovered from a failure of its host (" + tx.Now.UTC().Format("2006-01-02 15:04:05") + " GMT)"
+			i.Reason = records.NewReason(records.ReasonInternal,
+				hostUnreachable+"; the instance is recovered on another one")
+			i.TransitionReason = "Recovered from a failure of its host (" +
+				tx.Now.UTC().Format("2006-01-02 15:04:05") + " GMT)"
 			return true, err
 		}
 	}
@@ -104,8 +108,8 @@ func recoverInstance(tx *records.Tx, i *records.Instance, h *records.HostUsage) 
 	return observe(tx, i, records.Observation{Kind: records.ObservedCrashed, Boot: i.Boot, Text: hostRemoved})
 }
 
-// RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would find no
-// capacity are left out.
+// RecoveryHosts returns where the instances of one host would start if it were lost now, by their ids. Those that would
+// find no capacity are left out.
 func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instance) (map[string]string, error) {
 	hosts := map[string]string{}
 	return hosts, s.store.View(ctx, func(v kv.View) error {
@@ -120,7 +124,8 @@ func (s *Service) RecoveryHosts(ctx context.Context, instances []*records.Instan
 			}
 			free := *i
 			free.Placement = records.Placement{} // a recovery overrides it
-			if to != "" && (i.Desired != records.Running || i.MoveTo == to || placement.Reserve(tx, &free, to, nil) == nil) {
+			if to != "" &&
+				(i.Desired != records.Running || i.MoveTo == to || placement.Reserve(tx, &free, to, nil) == nil) {
 				hosts[i.ID] = to
 			}
 		}

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// PlaceVolume decides which host is to have a copy of a volume, and returns the volume. Its host must have seen that it has the
-// files: a former copy is removed.
+// PlaceVolume decides which host is to have a copy of a volume, and returns the volume. Its host must have seen that it
+// has the files: a former copy is removed.
 func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*records.Volume, error) {
 	return s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 		before := *d
@@ -24,8 +24,8 @@ func (s *Service) PlaceVolume(ctx context.Context, observed *records.Volume) (*r
 	})
 }
 
-// MarkMirrorStale records that the copy of a volume must not be used. It always commits, so that no earlier commit of unknown outcome
-// can follow.
+// MarkMirrorStale records that the copy of a volume must not be used. It always commits, so that no earlier commit of
+// unknown outcome can follow.
 func (s *Service) MarkMirrorStale(ctx context.Context, observed *records.Volume) error {
 	_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(_ *records.Tx, d *records.Volume) (bool, error) {
 		d.InSync = false
@@ -53,7 +53,8 @@ func (s *Service) VolumeMoved(ctx context.Context, observed *records.Volume) err
 		if err != nil {
 			return false, err
 		}
-		if d.PlacementEpoch != observed.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync || d.Deleting || len(d.PendingSnapshots) > 0 || hosts[d.MirrorHost].State != records.HostUp {
+		if d.PlacementEpoch != observed.PlacementEpoch || !d.Moving || d.MirrorState() != records.MirrorInSync ||
+			d.Deleting || len(d.PendingSnapshots) > 0 || hosts[d.MirrorHost].State != records.HostUp {
 			return false, records.HostsChangedError(d)
 		}
 		i, err := tx.InstanceOf(d)
@@ -88,7 +89,8 @@ func (s *Service) RescueVolumes(ctx context.Context) error {
 		return records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
 			if d.Protected() && hosts[d.Host].State == records.HostLost && hosts[d.MirrorHost].State == records.HostUp {
 				all = append(all, d)
-			} else if h := hosts[d.Host]; h.Removed && h.State == records.HostLost && (!d.Protected() || hosts[d.MirrorHost].Removed) {
+			} else if h := hosts[d.Host]; h.Removed && h.State == records.HostLost &&
+				(!d.Protected() || hosts[d.MirrorHost].Removed) {
 				gone = append(gone, d)
 			}
 			return nil
@@ -97,7 +99,8 @@ func (s *Service) RescueVolumes(ctx context.Context) error {
 	for _, observed := range all {
 		_, err := s.store.UpdateVolumeOnHost(ctx, observed, func(tx *records.Tx, d *records.Volume) (bool, error) {
 			i, err := tx.InstanceOf(d)
-			if err != nil || i != nil && i.Host == d.Host || !d.Protected() || d.PlacementEpoch != observed.PlacementEpoch {
+			if err != nil || i != nil && i.Host == d.Host || !d.Protected() ||
+				d.PlacementEpoch != observed.PlacementEpoch {
 				return false, err
 			}
 			d.PromoteMirror(true)
@@ -132,7 +135,8 @@ func (s *Service) abandonVolume(ctx context.Context, observed *records.Volume) e
 	return err
 }
 
-// ObsoleteVolumes returns the volumes whose files a host has to remove, each with a token for [Service.ObsoleteVolumeRemoved].
+// ObsoleteVolumes returns the volumes whose files a host has to remove, each with a token for
+// [Service.ObsoleteVolumeRemoved].
 func (s *Service) ObsoleteVolumes(ctx context.Context, host string) (map[string]kv.Index, error) {
 	all := map[string]kv.Index{}
 	return all, s.store.View(ctx, func(v kv.View) error {

@@ -64,7 +64,9 @@ func (s *Service) VolumesOn(ctx context.Context, host string) (map[string]*recor
 }
 
 // reportVolumes changes those of the volumes that still exist, in one commit.
-func (s *Service) reportVolumes(ctx context.Context, account string, list []string, f func(*records.Tx, *records.Volume) error) error {
+func (s *Service) reportVolumes(
+	ctx context.Context, account string, list []string, f func(*records.Tx, *records.Volume) error,
+) error {
 	return s.store.Update(ctx, "compute.reportVolumes", func(v kv.View, b *kv.Batch) error {
 		tx := s.store.Begin(v, b, account)
 		for _, id := range list {
@@ -85,7 +87,9 @@ func (s *Service) reportVolumes(ctx context.Context, account string, list []stri
 }
 
 // reportVolume changes a volume, unless it is gone or has left the host that has seen it.
-func (s *Service) reportVolume(ctx context.Context, observed *records.Volume, f func(*records.Tx, *records.Volume) error) error {
+func (s *Service) reportVolume(
+	ctx context.Context, observed *records.Volume, f func(*records.Tx, *records.Volume) error,
+) error {
 	return s.reportVolumes(ctx, observed.Account, []string{observed.ID}, func(tx *records.Tx, d *records.Volume) error {
 		if d.Host != observed.Host {
 			return nil
@@ -94,15 +98,16 @@ func (s *Service) reportVolume(ctx context.Context, observed *records.Volume, f 
 	})
 }
 
-// VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none. observed.Filling says
-// whether a new volume has yet to be filled. A mirror takes the place of files that are lost.
+// VolumeCreated records that a volume has its files, or, with a problem, that it has none and will get none.
+// observed.Filling says whether a new volume has yet to be filled. A mirror takes the place of files that are lost.
 func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, problem string) error {
 	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		if problem != "" && d.Protected() && d.PlacementEpoch == observed.PlacementEpoch {
 			d.PromoteMirror(true)
 			return nil
 		}
-		if problem != "" && d.PlacementEpoch != observed.PlacementEpoch && !d.Creating { // it may have been away and come back
+		// It may have been away and come back.
+		if problem != "" && d.PlacementEpoch != observed.PlacementEpoch && !d.Creating {
 			return nil
 		}
 		if d.Creating {
@@ -115,7 +120,8 @@ func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, p
 
 // VolumeFilling records how many percent of a volume are filled, or why the rest cannot be.
 func (s *Service) VolumeFilling(ctx context.Context, observed *records.Volume, percent int, problem string) error {
-	if d, err := s.store.Volume(ctx, observed.Account, observed.ID); err != nil || percent <= d.FilledPercent && (problem == "" || problem == d.FillError) {
+	if d, err := s.store.Volume(ctx, observed.Account, observed.ID); err != nil || percent <= d.FilledPercent &&
+		(problem == "" || problem == d.FillError) {
 		return err // a commit would make the host try again at once
 	}
 	return s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
@@ -134,7 +140,8 @@ func (s *Service) VolumeFilled(ctx context.Context, observed *records.Volume, to
 	})
 }
 
-// NextLayer returns the number for a new layer of a volume that belongs to no snapshot, or 0 if a snapshot is about to add one.
+// NextLayer returns the number for a new layer of a volume that belongs to no snapshot, or 0 if a snapshot is about to
+// add one.
 func (s *Service) NextLayer(ctx context.Context, observed *records.Volume) (n uint32, err error) {
 	err = s.reportVolume(ctx, observed, func(_ *records.Tx, d *records.Volume) error {
 		if n = 0; d.LayerState() != records.LayersFreezing {
@@ -156,8 +163,8 @@ func (s *Service) VolumeModified(ctx context.Context, observed *records.Volume) 
 	})
 }
 
-// FreezeGroup returns the volumes that are to be frozen at one instant for the unfrozen snapshot of observed. It returns none if
-// that has happened.
+// FreezeGroup returns the volumes that are to be frozen at one instant for the unfrozen snapshot of observed. It
+// returns none if that has happened.
 func (s *Service) FreezeGroup(ctx context.Context, observed *records.Volume) (all []*records.Volume, err error) {
 	want := observed.Unfrozen()
 	err = s.store.View(ctx, func(v kv.View) error {
@@ -180,7 +187,9 @@ func (s *Service) FreezeGroup(ctx context.Context, observed *records.Volume) (al
 
 // VolumesFrozen records that volumes are written in the given layers from now on.
 func (s *Service) VolumesFrozen(ctx context.Context, account string, layers map[string]uint32) error {
-	return s.reportVolumes(ctx, account, slices.Sorted(maps.Keys(layers)), func(_ *records.Tx, d *records.Volume) error {
+	return s.reportVolumes(ctx, account, slices.Sorted(maps.Keys(layers)), func(
+		_ *records.Tx, d *records.Volume,
+	) error {
 		if d.MarkFrozen(layers[d.ID]) {
 			d.HasFiles = true
 		}
@@ -209,7 +218,8 @@ func (s *Service) VolumeDeleted(ctx context.Context, host, id string) error {
 	})
 }
 
-// OutlivesInstance reports whether the files of a volume with DeleteOnTermination may be needed after its instance has ended.
+// OutlivesInstance reports whether the files of a volume with DeleteOnTermination may be needed after its instance has
+// ended.
 func (s *Service) OutlivesInstance(ctx context.Context, d *records.Volume) (bool, error) {
 	days := 0
 	err := s.store.View(ctx, func(v kv.View) (err error) {

@@ -49,7 +49,8 @@ func (sp *Spec) check() error {
 		sp.Architecture = "x86_64"
 	case "x86_64", "arm64":
 	default:
-		return records.InvalidValuef("Value (%s) for parameter architecture is invalid. It is x86_64 or arm64.", sp.Architecture)
+		return records.InvalidValuef("Value (%s) for parameter architecture is invalid. It is x86_64 or arm64.",
+			sp.Architecture)
 	}
 	if sp.RootName == "" {
 		sp.RootName = "/dev/sda1"
@@ -60,21 +61,25 @@ func (sp *Spec) check() error {
 		return records.InvalidValuef("Value (%s) for parameter bootMode is invalid.", sp.BootMode)
 	}
 	if sp.IMDS != "" && sp.IMDS != "v2.0" {
-		return records.InvalidValuef("Value (%s) for parameter imdsSupport is invalid. The only value is v2.0.", sp.IMDS)
+		return records.InvalidValuef("Value (%s) for parameter imdsSupport is invalid. The only value is v2.0.",
+			sp.IMDS)
 	}
 	if len(sp.Description) > records.MaxDescription {
 		return records.InvalidValuef("A description has at most %d characters.", records.MaxDescription)
 	}
 	if sp.SizeGiB < 0 || sp.SizeGiB > compute.MaxDiskGiB {
-		return errs.New(errs.Invalid, records.InvalidDeviceMapping, "Volume of %dGB is outside of 1 to %dGB", sp.SizeGiB, compute.MaxDiskGiB)
+		return errs.New(errs.Invalid, records.InvalidDeviceMapping,
+			"Volume of %dGB is outside of 1 to %dGB", sp.SizeGiB, compute.MaxDiskGiB)
 	}
 	return nil
 }
 
 func (sp *Spec) image(account string, now time.Time) *records.Image {
 	return &records.Image{
-		ID: ids.New(ids.Image), Account: account, Name: sp.Name, Description: sp.Description, Architecture: sp.Architecture,
-		State: records.ImagePending, Created: records.Millis(now), RootName: sp.RootName, Snapshot: ids.New(ids.Snapshot), SizeGiB: sp.SizeGiB,
+		ID: ids.New(ids.Image), Account: account, Name: sp.Name, Description: sp.Description,
+		Architecture: sp.Architecture,
+		State:        records.ImagePending, Created: records.Millis(now), RootName: sp.RootName,
+		Snapshot: ids.New(ids.Snapshot), SizeGiB: sp.SizeGiB,
 		BootMode: sp.BootMode, IMDS: sp.IMDS, ENA: sp.ENA, SRIOV: sp.SRIOV, Public: sp.Public, Alias: sp.Alias,
 		Source: records.Source{Cmdline: sp.Cmdline, UEFI: sp.BootMode == "uefi"},
 	}
@@ -86,15 +91,18 @@ type Part struct {
 	Body io.Reader
 }
 
-// AddImage makes an image of the parts that next returns, until next returns io.EOF. If there is a kernel, with or without
-// an initrd, machines boot it directly. If there is no disk, machines get an empty root volume. The image is available
-// when AddImage returns.
-func (s *Service) AddImage(ctx context.Context, account string, sp Spec, next func() (Part, error)) (*records.Image, error) {
+// AddImage makes an image of the parts that next returns, until next returns io.EOF. If there is a kernel, with or
+// without an initrd, machines boot it directly. If there is no disk, machines get an empty root volume. The image is
+// available when AddImage returns.
+func (s *Service) AddImage(
+	ctx context.Context, account string, sp Spec, next func() (Part, error),
+) (*records.Image, error) {
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
 	img := sp.image(account, time.Now())
-	if err := s.nameIsFree(ctx, account, sp.Name); err != nil { // an early check, before the upload is read; the commit checks again
+	// An early check, before the upload is read; the commit checks again.
+	if err := s.nameIsFree(ctx, account, sp.Name); err != nil {
 		return nil, err
 	}
 	err := s.storeParts(ctx, img, next)
@@ -132,7 +140,8 @@ func (s *Service) storeParts(ctx context.Context, img *records.Image, next func(
 		to := map[string]*records.Blob{"disk": &src.Disk, "kernel": &src.Kernel, "initrd": &src.Initrd}[part.Name]
 		switch {
 		case to == nil || to.Key != "":
-			return records.InvalidValuef("An image has one disk, one kernel and one initrd; '%s' is none of them or comes twice.", part.Name)
+			return records.InvalidValuef("An image has one disk, one kernel and one initrd; '%s' is none of them or "+
+				"comes twice.", part.Name)
 		case part.Name == "disk":
 			u := &unpacked{name: img.ID, most: 1}
 			if err = s.unpack(ctx, u, part.Body); err == nil {
@@ -185,15 +194,18 @@ func (s *Service) nameIsFree(ctx context.Context, account, name string) error {
 	})
 }
 
-// maxRaw is the size up to which a raw disk is stored as it was uploaded. Larger ones are converted to qcow2, which leaves
-// out zeros: most of a large disk is zeros.
+// maxRaw is the size up to which a raw disk is stored as it was uploaded. Larger ones are converted to qcow2, which
+// leaves out zeros: most of a large disk is zeros.
 const maxRaw = 256 << 20
 
 // convertDisk converts the file of a disk image of any known format to a format that machines run from, and calls
 // store with that file. It sets the size and the format of img. It returns the original format.
-func (s *Service) convertDisk(ctx context.Context, img *records.Image, path string, store func(path string) error) (original string, err error) {
+func (s *Service) convertDisk(
+	ctx context.Context, img *records.Image, path string, store func(path string) error,
+) (original string, err error) {
 	if s.inspector == nil {
-		return "", &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: "This server cannot look into disk images."}
+		return "", &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable,
+			Msg: "This server cannot look into disk images."}
 	}
 	original, virtual, err := s.inspector.Inspect(ctx, path)
 	if err != nil {
@@ -202,10 +214,13 @@ func (s *Service) convertDisk(ctx context.Context, img *records.Image, path stri
 	const gib = 1 << 30
 	need := int((virtual + gib - 1) / gib)
 	if need > compute.MaxDiskGiB {
-		return "", diskfile.BadDiskError("used", &diskfile.DiskError{Text: fmt.Sprintf("its disk has %d GiB, at most %d are possible", need, compute.MaxDiskGiB), Err: errors.New("too large")})
+		return "", diskfile.BadDiskError("used",
+			&diskfile.DiskError{Text: fmt.Sprintf("its disk has %d GiB, at most %d are possible", need,
+				compute.MaxDiskGiB), Err: errors.New("too large")})
 	}
 	if img.SizeGiB != 0 && img.SizeGiB < need {
-		return "", errs.New(errs.Invalid, records.InvalidDeviceMapping, "Volume of size %dGB is smaller than the disk image, expect size >= %dGB", img.SizeGiB, need)
+		return "", errs.New(errs.Invalid, records.InvalidDeviceMapping,
+			"Volume of size %dGB is smaller than the disk image, expect size >= %dGB", img.SizeGiB, need)
 	}
 	format := original
 	if format != "qcow2" && (format != "raw" || virtual > maxRaw) {

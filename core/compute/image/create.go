@@ -55,7 +55,8 @@ func mapAll(tx *records.Tx, requests []compute.DiskRequest) (all []records.Mappi
 	return all, err
 }
 
-// setKernel gives a new image the kernel, with its command line, and the RAM disk of images that the account may launch.
+// setKernel gives a new image the kernel, with its command line, and the RAM disk of images that the account may
+// launch.
 func setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error {
 	switch {
 	case kernel == "" && ramDisk == "":
@@ -89,7 +90,9 @@ func setKernel(tx *records.Tx, img *records.Image, kernel, ramDisk string) error
 }
 
 // RegisterSnapshots makes an image of snapshots of the account. It is available at once.
-func (s *Service) RegisterSnapshots(ctx context.Context, account string, sp Spec, disks []compute.DiskRequest) (img *records.Image, err error) {
+func (s *Service) RegisterSnapshots(
+	ctx context.Context, account string, sp Spec, disks []compute.DiskRequest,
+) (img *records.Image, err error) {
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
@@ -124,14 +127,18 @@ type CreateImageInput struct {
 	Tags, SnapshotTags tags.Set
 }
 
-// CreateImage makes an image of an instance, from snapshots of its volumes at one instant. A running guest is shut down for
-// that instant, unless NoReboot is set. The image is pending until the snapshots are completed.
-func (s *Service) CreateImage(ctx context.Context, account string, in *CreateImageInput) (img *records.Image, err error) {
+// CreateImage makes an image of an instance, from snapshots of its volumes at one instant. A running guest is shut down
+// for that instant, unless NoReboot is set. The image is pending until the snapshots are completed.
+func (s *Service) CreateImage(
+	ctx context.Context, account string, in *CreateImageInput,
+) (img *records.Image, err error) {
 	sp := Spec{Name: in.Name, Description: in.Description, ENA: true}
 	if err := sp.check(); err != nil {
 		return nil, err
 	}
-	err = s.snapshots.CommitAndFreeze(ctx, "compute.CreateImage", account, func(tx *records.Tx) (await []*records.Snapshot, err error) {
+	err = s.snapshots.CommitAndFreeze(ctx, "compute.CreateImage", account, func(
+		tx *records.Tx,
+	) (await []*records.Snapshot, err error) {
 		err = tx.UpdateInstance(in.Instance, func(i *records.Instance) error {
 			if i.State != records.Running && i.State != records.Stopping && i.State != records.Stopped {
 				return records.InvalidValuef("Instance is not in state 'running' or 'stopping' or 'stopped'")
@@ -140,7 +147,8 @@ func (s *Service) CreateImage(ctx context.Context, account string, in *CreateIma
 				return records.NoRootVolumeError(i)
 			}
 			img = sp.image(account, tx.Now)
-			img.Architecture, img.RootName, img.Source, img.FromInstance, img.FromImage = i.Architecture, i.RootName, i.Source, i.ID, i.Image
+			img.Architecture, img.RootName, img.Source, img.FromInstance, img.FromImage = i.Architecture, i.RootName,
+				i.Source, i.ID, i.Image
 			switch from, _, err := records.GetImage(tx.View, i.Image); {
 			case err == nil:
 				img.BootMode, img.IMDS, img.ENA, img.SRIOV = from.BootMode, from.IMDS, from.ENA, from.SRIOV
@@ -164,7 +172,9 @@ func (s *Service) CreateImage(ctx context.Context, account string, in *CreateIma
 }
 
 // snapshotDisks gives a new image its mappings, and returns the snapshots that it has added to the commit.
-func snapshotDisks(tx *records.Tx, i *records.Instance, img *records.Image, in *CreateImageInput, whenOff bool) (created []*records.Snapshot, err error) {
+func snapshotDisks(
+	tx *records.Tx, i *records.Instance, img *records.Image, in *CreateImageInput, whenOff bool,
+) (created []*records.Snapshot, err error) {
 	var have []records.Mapping
 	volumes := map[string]*records.Volume{} // by the id of its snapshot
 	for _, disk := range i.Disks {
@@ -191,11 +201,13 @@ func snapshotDisks(tx *records.Tx, i *records.Instance, img *records.Image, in *
 		case d == nil:
 			img.Disks[n], err = mapExisting(tx, r)
 		case *r.SizeGiB < d.SizeGiB:
-			err = records.InvalidMappingf("Volume of size %dGB is smaller than the volume '%s', expect size >= %dGB", *r.SizeGiB, d.ID, d.SizeGiB)
+			err = records.InvalidMappingf("Volume of size %dGB is smaller than the volume '%s', expect size >= %dGB",
+				*r.SizeGiB, d.ID, d.SizeGiB)
 		default:
 			img.Disks[n], err = r.Mapping(d.Key.Encrypted())
 			f.Group = append(f.Group, d.ID)
-			created = append(created, &records.Snapshot{ID: r.Snapshot, Volume: d.ID, Image: img.ID, Description: "Created by CreateImage(" + i.ID + ") for " + img.ID})
+			created = append(created, &records.Snapshot{ID: r.Snapshot, Volume: d.ID, Image: img.ID,
+				Description: "Created by CreateImage(" + i.ID + ") for " + img.ID})
 		}
 		if err != nil {
 			return nil, err
@@ -238,15 +250,18 @@ func (s *Service) CopyImage(ctx context.Context, who iam.Principal, in *CopyImag
 		b.IfExists(records.ImageRow(from.ID)) // for its kernel
 		tx := s.store.Begin(v, b, who.AccountID)
 		img := sp.image(who.AccountID, tx.Now)
-		img.Architecture, img.RootName, img.Source, img.FromImage, img.Disks = from.Architecture, from.RootName, from.Source, from.ID, from.Mappings()
+		img.Architecture, img.RootName, img.Source, img.FromImage, img.Disks = from.Architecture, from.RootName,
+			from.Source, from.ID, from.Mappings()
 		img.BootMode, img.IMDS, img.ENA, img.SRIOV = from.BootMode, from.IMDS, from.ENA, from.SRIOV
 		for n := range img.Disks {
 			m := &img.Disks[n]
 			if m.Snapshot == "" {
 				continue
 			}
-			p, err := s.snapshots.AddCopy(ctx, tx, who, &snapshot.CopyInput{Source: m.Snapshot, Encryption: in.Encryption, Tags: in.SnapshotTags,
-				Description: fmt.Sprintf("Copied for DestinationAmi %s from SourceAmi %s for SourceSnapshot %s.", img.ID, from.ID, m.Snapshot)}, img.ID)
+			p, err := s.snapshots.AddCopy(ctx, tx, who,
+				&snapshot.CopyInput{Source: m.Snapshot, Encryption: in.Encryption, Tags: in.SnapshotTags,
+					Description: fmt.Sprintf("Copied for DestinationAmi %s from SourceAmi %s for SourceSnapshot %s.",
+						img.ID, from.ID, m.Snapshot)}, img.ID)
 			if err != nil {
 				return err
 			}
@@ -270,7 +285,9 @@ func (s *Service) DeprecateImage(ctx context.Context, account, id string, at tim
 	if now := time.Now(); !at.IsZero() && (at.Before(now) || at.After(now.AddDate(10, 0, 0))) {
 		return records.InvalidValuef("The time of deprecation must be within the next 10 years.")
 	}
-	return s.changeImage(ctx, "compute.DeprecateImage", account, id, func(_ kv.View, b *kv.Batch, img *records.Image) error {
+	return s.changeImage(ctx, "compute.DeprecateImage", account, id, func(
+		_ kv.View, b *kv.Batch, img *records.Image,
+	) error {
 		img.Deprecated = max(records.Millis(at.Round(time.Minute)), 0)
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
 		return nil
@@ -279,9 +296,12 @@ func (s *Service) DeprecateImage(ctx context.Context, account, id string, at tim
 
 // EnableImage enables or disables an image. A disabled image cannot be launched and loses its launch permissions.
 func (s *Service) EnableImage(ctx context.Context, account, id string, on bool) error {
-	return s.changeImage(ctx, "compute.EnableImage", account, id, func(v kv.View, b *kv.Batch, img *records.Image) error {
+	return s.changeImage(ctx, "compute.EnableImage", account, id, func(
+		v kv.View, b *kv.Batch, img *records.Image,
+	) error {
 		if img.State != records.ImageAvailable && img.State != records.ImageDisabled {
-			return errs.New(errs.Conflict, records.ImageUnavailable, "The image ID '%s' is not available: it is %s.", id, img.State).On(id)
+			return errs.New(errs.Conflict, records.ImageUnavailable,
+				"The image ID '%s' is not available: it is %s.", id, img.State).On(id)
 		}
 		if img.State = records.ImageAvailable; !on {
 			img.State, img.Public, img.Shared = records.ImageDisabled, false, nil
@@ -289,7 +309,8 @@ func (s *Service) EnableImage(ctx context.Context, account, id string, on bool) 
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
 		return img.EachSnapshot(v, func(p *records.Snapshot) error {
 			if on && p.Tier.InArchive(time.Now()) {
-				return errs.New(errs.Conflict, "IncorrectState", "The snapshot %s of the image is archived. Restore it first.", p.ID).On(id)
+				return errs.New(errs.Conflict, "IncorrectState",
+					"The snapshot %s of the image is archived. Restore it first.", p.ID).On(id)
 			}
 			return nil
 		})

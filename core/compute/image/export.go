@@ -28,13 +28,18 @@ const (
 	exportPacked                            = 70  // the progress in percent once the file is ready for the upload
 )
 
-// Export starts a task that writes an image to a bucket with the permissions of who. It fills in the fields of t that say
-// what becomes of the task.
-func (s *Service) Export(ctx context.Context, who iam.Principal, t *records.Export, token idempotency.Token, tagged tags.Set) error {
-	if len(t.Description) > records.MaxDescription || len(t.Bucket) > maxBucketName || len(t.Prefix) > maxPrefix || len(t.ObjectTags) > maxObjectTags {
-		return records.InvalidValuef("A description has at most %d characters, a bucket's name %d, a prefix %d, and an object %d tags.", records.MaxDescription, maxBucketName, maxPrefix, maxObjectTags)
+// Export starts a task that writes an image to a bucket with the permissions of who. It fills in the fields of t that
+// say what becomes of the task.
+func (s *Service) Export(
+	ctx context.Context, who iam.Principal, t *records.Export, token idempotency.Token, tagged tags.Set,
+) error {
+	if len(t.Description) > records.MaxDescription || len(t.Bucket) > maxBucketName || len(t.Prefix) > maxPrefix ||
+		len(t.ObjectTags) > maxObjectTags {
+		return records.InvalidValuef("A description has at most %d characters, a bucket's name %d, a prefix %d, and "+
+			"an object %d tags.", records.MaxDescription, maxBucketName, maxPrefix, maxObjectTags)
 	}
-	t.ID, t.Account, t.Principal, t.Status, t.Created = t.Image, who.AccountID, who.Lasting(), records.ImportActive, records.Millis(time.Now())
+	t.ID, t.Account, t.Principal, t.Status, t.Created = t.Image, who.AccountID, who.Lasting(), records.ImportActive,
+		records.Millis(time.Now())
 	if t.Format != "" {
 		t.ID = ids.New(ids.ExportImageTask)
 	}
@@ -64,7 +69,9 @@ func (s *Service) Export(ctx context.Context, who iam.Principal, t *records.Expo
 				return nil
 			}
 			if active++; active >= maxExports || other.ID == t.ID {
-				return errs.New(errs.Limit, "ResourceCountLimitExceeded", "An account has at most %d active tasks that export or store images, and one that stores each.", maxExports)
+				return errs.New(errs.Limit, "ResourceCountLimitExceeded",
+					"An account has at most %d active tasks that export or store images, and one that stores each.",
+					maxExports)
 			}
 			return nil
 		})
@@ -72,7 +79,9 @@ func (s *Service) Export(ctx context.Context, who iam.Principal, t *records.Expo
 }
 
 // exportable returns the image of a task and its snapshots, if who may have their content.
-func (s *Service) exportable(ctx context.Context, v kv.View, who iam.Principal, t *records.Export) (img *records.Image, disks []*records.Snapshot, err error) {
+func (s *Service) exportable(
+	ctx context.Context, v kv.View, who iam.Principal, t *records.Export,
+) (img *records.Image, disks []*records.Snapshot, err error) {
 	if img, err = records.LaunchableImage(v, t.Account, t.Image); err != nil {
 		return nil, nil, err
 	}
@@ -93,18 +102,23 @@ func (s *Service) exportable(ctx context.Context, v kv.View, who iam.Principal, 
 		disks = append(disks, p)
 	}
 	if t.Format != "" && (len(disks) > 1 || disks[0].Key.Encrypted()) {
-		err = errs.New(errs.Invalid, records.NotExportable, "An image with an encrypted snapshot or with several cannot be exported. It can be stored.")
+		err = errs.New(errs.Invalid, records.NotExportable,
+			"An image with an encrypted snapshot or with several cannot be exported. It can be stored.")
 	}
 	return img, disks, err
 }
 
 // Exports returns the tasks of an account whose ids are of one kind, and their tags. Both empty stand for all tasks.
-func (s *Service) Exports(ctx context.Context, account string, kind ids.Kind) (all []*records.Export, tagged map[string]tags.Set, err error) {
+func (s *Service) Exports(
+	ctx context.Context, account string, kind ids.Kind,
+) (all []*records.Export, tagged map[string]tags.Set, err error) {
 	err = s.store.View(ctx, func(v kv.View) (err error) {
 		if kind == ids.ExportImageTask {
 			tagged, err = tags.All(v, account, string(kind)+"-")
 		}
-		return errors.Join(err, records.Scan(v, records.ExportPrefix+account+string(kind), func(_ []byte, t *records.Export) error {
+		return errors.Join(err, records.Scan(v, records.ExportPrefix+account+string(kind), func(
+			_ []byte, t *records.Export,
+		) error {
 			all = append(all, t)
 			return nil
 		}))
@@ -132,7 +146,8 @@ func (s *Service) changeExport(ctx context.Context, account, id string, f func(*
 			return err
 		}
 		if t.Status != records.ImportActive || !f(t) {
-			return errs.New(errs.Conflict, records.WrongState, "The task '%s' has ended or is writing its object.", id).On(id)
+			return errs.New(errs.Conflict, records.WrongState,
+				"The task '%s' has ended or is writing its object.", id).On(id)
 		}
 		b.IfRevision(records.ExportRow(account, id), val.Revision)
 		b.Put(records.ExportRow(account, id), records.Schema.Encode(t))
@@ -143,7 +158,8 @@ func (s *Service) changeExport(ctx context.Context, account, id string, f func(*
 func (s *Service) forgetExports(ctx context.Context) error {
 	return s.store.Update(ctx, "compute.forgetExports", func(v kv.View, b *kv.Batch) error {
 		return records.Scan(v, records.ExportPrefix, func(_ []byte, t *records.Export) error {
-			if t.Status == records.ImportActive || time.Since(records.Time(t.Created)) < exportVisible || len(b.Ops) >= forgetBatch {
+			if t.Status == records.ImportActive || time.Since(records.Time(t.Created)) < exportVisible ||
+				len(b.Ops) >= forgetBatch {
 				return nil
 			}
 			row := records.ExportRow(t.Account, t.ID)
@@ -172,7 +188,8 @@ func (s *Service) reconcileExport(ctx context.Context, key string) (controller.R
 	}
 	if failure != nil {
 		s.log.Warn("an image cannot be exported", "task", t.ID, "err", failure)
-		status, message = records.ImportDeleted, cmp.Or(records.Problem(failure), "The image cannot be written to the bucket.")
+		status, message = records.ImportDeleted, cmp.Or(records.Problem(failure),
+			"The image cannot be written to the bucket.")
 		if e, ok := errors.AsType[*errs.E](failure); ok {
 			message = cmp.Or(e.Msg, string(e.Reason), message)
 		}
@@ -228,7 +245,9 @@ func (s *Service) runExport(ctx context.Context, t *records.Export) (err error) 
 }
 
 // packDisk writes a snapshot of an image to a file of a format.
-func (s *Service) packDisk(ctx context.Context, img *records.Image, p *records.Snapshot, path, format string) (err error) {
+func (s *Service) packDisk(
+	ctx context.Context, img *records.Image, p *records.Snapshot, path, format string,
+) (err error) {
 	f, err := os.Create(path + ".source")
 	if err != nil {
 		return err

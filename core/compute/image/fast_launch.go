@@ -20,12 +20,16 @@ const (
 )
 
 // EnableFastLaunch asks hosts to keep an image warm, for instances with the processors and the memory of a type.
-func (s *Service) EnableFastLaunch(ctx context.Context, account, id, instanceType string) (out *records.Image, err error) {
+func (s *Service) EnableFastLaunch(
+	ctx context.Context, account, id, instanceType string,
+) (out *records.Image, err error) {
 	if err := s.store.CheckHypervisor(); err != nil {
 		return nil, err
 	}
 	instanceType = cmp.Or(instanceType, WarmType)
-	err = s.changeImage(ctx, "compute.EnableFastLaunch", account, id, func(v kv.View, b *kv.Batch, img *records.Image) error {
+	err = s.changeImage(ctx, "compute.EnableFastLaunch", account, id, func(
+		v kv.View, b *kv.Batch, img *records.Image,
+	) error {
 		i, _, err := s.compute.Prototype(v, account, &compute.RunInput{Image: id, Type: instanceType})
 		if err != nil {
 			return err
@@ -41,14 +45,17 @@ func (s *Service) EnableFastLaunch(ctx context.Context, account, id, instanceTyp
 		case err != nil:
 			return err
 		case others >= maxWarmImages:
-			return errs.New(errs.Limit, "ResourceLimitExceeded", "An account has at most %d images with fast launch.", maxWarmImages)
+			return errs.New(errs.Limit, "ResourceLimitExceeded",
+				"An account has at most %d images with fast launch.", maxWarmImages)
 		case i.MemoryMiB > maxWarmMiB:
 			return records.InvalidValuef("Fast launch takes instance types with at most %d MiB of memory.", maxWarmMiB)
 		case len(disks) > 1 || disks[0].Encrypted:
 			return records.Unsupportedf("Fast launch needs an image of one volume that is not encrypted.")
 		}
-		if f, now := img.FastLaunch, records.Millis(time.Now()); f == nil || f.Type != i.Type || f.State == records.FastFailed {
-			img.FastLaunch = &records.FastLaunch{Type: i.Type, VCPUs: i.VCPUs, MemoryMiB: i.MemoryMiB, RequestedAt: now, State: records.FastEnabling, Changed: now}
+		if f, now := img.FastLaunch, records.Millis(time.Now()); f == nil || f.Type != i.Type ||
+			f.State == records.FastFailed {
+			img.FastLaunch = &records.FastLaunch{Type: i.Type, VCPUs: i.VCPUs, MemoryMiB: i.MemoryMiB, RequestedAt: now,
+				State: records.FastEnabling, Changed: now}
 		}
 		out = img
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
@@ -59,7 +66,9 @@ func (s *Service) EnableFastLaunch(ctx context.Context, account, id, instanceTyp
 
 // DisableFastLaunch lets the next instances of an image boot. Those that run are not affected.
 func (s *Service) DisableFastLaunch(ctx context.Context, account, id string) error {
-	return s.changeImage(ctx, "compute.DisableFastLaunch", account, id, func(_ kv.View, b *kv.Batch, img *records.Image) error {
+	return s.changeImage(ctx, "compute.DisableFastLaunch", account, id, func(
+		_ kv.View, b *kv.Batch, img *records.Image,
+	) error {
 		img.FastLaunch = nil
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
 		return nil
@@ -88,7 +97,9 @@ func (s *Service) WarmImage(ctx context.Context, id string) (img *records.Image,
 
 // ImageWarmed records that a host has warmed an image, or why it could not. It ignores a request that is out of date.
 func (s *Service) ImageWarmed(ctx context.Context, observed *records.Image, problem string) error {
-	return s.changeImage(ctx, "compute.ImageWarmed", observed.Account, observed.ID, func(_ kv.View, b *kv.Batch, img *records.Image) error {
+	return s.changeImage(ctx, "compute.ImageWarmed", observed.Account, observed.ID, func(
+		_ kv.View, b *kv.Batch, img *records.Image,
+	) error {
 		if f := img.FastLaunch; f != nil && f.RequestedAt == observed.FastLaunch.RequestedAt {
 			if f.State, f.Problem, f.Changed = records.FastEnabled, problem, records.Millis(time.Now()); problem != "" {
 				f.State = records.FastFailed

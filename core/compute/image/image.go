@@ -53,7 +53,8 @@ func (s *Service) Image(ctx context.Context, account, id string) (*records.Image
 	return img, controlstore.Failed("compute.Image", err)
 }
 
-// Deregistered returns the images of an account that were deregistered a short while ago, or are still in use or retained.
+// Deregistered returns the images of an account that were deregistered a short while ago, or are still in use or
+// retained.
 func (s *Service) Deregistered(ctx context.Context, account string) (all []*records.Image, err error) {
 	add := func(_ []byte, img *records.Image) error {
 		if img.Account == account && (img.Recycled || img.Deregistered != 0) {
@@ -68,7 +69,9 @@ func (s *Service) Deregistered(ctx context.Context, account string) (all []*reco
 }
 
 // changeImage changes an image of an account.
-func (s *Service) changeImage(ctx context.Context, op, account, id string, change func(v kv.View, b *kv.Batch, img *records.Image) error) error {
+func (s *Service) changeImage(
+	ctx context.Context, op, account, id string, change func(v kv.View, b *kv.Batch, img *records.Image) error,
+) error {
 	return s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) error {
 		img, rev, err := records.GetImage(v, id)
 		if errors.Is(err, kv.ErrNotFound) || err == nil && !img.VisibleTo(account) {
@@ -90,9 +93,11 @@ func (s *Service) Deregister(ctx context.Context, account, id string) error {
 	return s.changeImage(ctx, "compute.Deregister", account, id, s.dropImage)
 }
 
-// DeregisterWithSnapshots is like Deregister and deletes the image's snapshots too. It returns for each of them nil, or why
-// it was kept.
-func (s *Service) DeregisterWithSnapshots(ctx context.Context, account, id string, may func(snapshot string) error) (results map[string]error, err error) {
+// DeregisterWithSnapshots is like Deregister and deletes the image's snapshots too. It returns for each of them nil, or
+// why it was kept.
+func (s *Service) DeregisterWithSnapshots(
+	ctx context.Context, account, id string, may func(snapshot string) error,
+) (results map[string]error, err error) {
 	err = s.changeImage(ctx, "compute.Deregister", account, id, func(v kv.View, b *kv.Batch, img *records.Image) error {
 		tx := s.store.Begin(v, b, account)
 		results = map[string]error{}
@@ -165,24 +170,31 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change)
 		return err
 	}
 	if c.IMDS != nil && *c.IMDS != "v2.0" {
-		return records.InvalidValuef("Value (%s) for parameter imdsSupport is invalid. The only value is v2.0.", *c.IMDS)
+		return records.InvalidValuef("Value (%s) for parameter imdsSupport is invalid. The only value is v2.0.",
+			*c.IMDS)
 	}
 	if c.Description != nil && len(*c.Description) > records.MaxDescription {
 		return records.InvalidValuef("A description has at most %d characters.", records.MaxDescription)
 	}
-	return s.changeImage(ctx, "compute.ModifyImage", account, id, func(v kv.View, b *kv.Batch, img *records.Image) error {
+	return s.changeImage(ctx, "compute.ModifyImage", account, id, func(
+		v kv.View, b *kv.Batch, img *records.Image,
+	) error {
 		settings, _, err := records.GetSettings(v, account)
 		switch public := c.Public != nil && *c.Public; {
 		case err != nil:
 			return err
 		case img.State == records.ImageDisabled && (public || len(c.Share) > 0):
-			return errs.New(errs.Conflict, records.ImageUnavailable, "The image ID '%s' is not available: it is %s.", id, img.State).On(id)
+			return errs.New(errs.Conflict, records.ImageUnavailable,
+				"The image ID '%s' is not available: it is %s.", id, img.State).On(id)
 		case public && settings.BlockImages:
-			return errs.New(errs.Invalid, records.OperationNotPermitted, "You can't publicly share this image because block public access for AMIs is enabled for this account.")
+			return errs.New(errs.Invalid, records.OperationNotPermitted,
+				"You can't publicly share this image because block public access for AMIs is enabled for this account.")
 		case public && slices.ContainsFunc(img.Disks, func(m records.Mapping) bool { return m.Encrypted }):
 			return records.Unsupportedf("An image with encrypted snapshots cannot be made public.")
 		case len(c.Share) > 0:
-			if err := img.EachSnapshot(v, func(p *records.Snapshot) error { return s.keys.CheckShareable(ctx, p) }); err != nil {
+			if err := img.EachSnapshot(v, func(p *records.Snapshot) error {
+				return s.keys.CheckShareable(ctx, p)
+			}); err != nil {
 				return err
 			}
 		}
@@ -202,7 +214,8 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change)
 		}
 		img.Shared = slices.DeleteFunc(img.Shared, func(a string) bool { return slices.Contains(c.Unshare, a) })
 		if len(img.Shared) > maxShared {
-			return errs.New(errs.Limit, "LaunchPermissionLimitExceeded", "An image is shared with at most %d accounts.", maxShared)
+			return errs.New(errs.Limit, "LaunchPermissionLimitExceeded",
+				"An image is shared with at most %d accounts.", maxShared)
 		}
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
 		return nil
@@ -211,7 +224,9 @@ func (s *Service) ModifyImage(ctx context.Context, account, id string, c Change)
 
 // ResetLaunchPermission removes all launch permissions, so that only the owner can launch the image.
 func (s *Service) ResetLaunchPermission(ctx context.Context, account, id string) error {
-	return s.changeImage(ctx, "compute.ResetLaunchPermission", account, id, func(_ kv.View, b *kv.Batch, img *records.Image) error {
+	return s.changeImage(ctx, "compute.ResetLaunchPermission", account, id, func(
+		_ kv.View, b *kv.Batch, img *records.Image,
+	) error {
 		img.Public, img.Shared = false, nil
 		b.Put(records.ImageRow(id), records.Schema.Encode(img))
 		return nil
@@ -229,13 +244,15 @@ func checkImageName(name string) error {
 	const others = "()[] ./-'@_"
 	ok := len(name) >= minImageName && len(name) <= maxImageName && utf8.ValidString(name)
 	for _, r := range name {
-		ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune(others, r))
+		ok = ok && (r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' ||
+			strings.ContainsRune(others, r))
 	}
 	if ok {
 		return nil
 	}
-	return errs.New(errs.Invalid, records.ImageNameMalformed, "AMI names must be between 3 and 128 characters long, and may contain letters, numbers, "+
-		"'(', ')', '[', ']', ' ', '.', '/', '-', '\\'', '@' and '_'")
+	return errs.New(errs.Invalid, records.ImageNameMalformed,
+		"AMI names must be between 3 and 128 characters long, and may contain letters, numbers, "+
+			"'(', ')', '[', ']', ' ', '.', '/', '-', '\\'', '@' and '_'")
 }
 
 // addSnapshotImage adds the rows of a new image to a batch.
@@ -251,7 +268,8 @@ func ReserveName(v kv.View, b *kv.Batch, img *records.Image) error {
 	held, err := v.Get(row)
 	switch {
 	case err == nil:
-		return errs.New(errs.Exists, records.ImageNameDuplicate, "AMI name %s is already in use by AMI %s", img.Name, held.Data).On(img.Name)
+		return errs.New(errs.Exists, records.ImageNameDuplicate,
+			"AMI name %s is already in use by AMI %s", img.Name, held.Data).On(img.Name)
 	case !errors.Is(err, kv.ErrNotFound):
 		return err
 	}
@@ -319,7 +337,9 @@ func neededBlobs(v kv.View) (map[string]bool, error) {
 			}
 			return add(i.Source.Disk, i.Source.Kernel, i.Source.Initrd)
 		}),
-		records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error { return add(img.Source.Kernel, img.Source.Initrd) }),
+		records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error {
+			return add(img.Source.Kernel, img.Source.Initrd)
+		}),
 		records.Scan(v, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
 			needed[d.Image] = true
 			return nil

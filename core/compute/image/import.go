@@ -40,9 +40,13 @@ func (s *Service) Register(ctx context.Context, who iam.Principal, sp Spec, loca
 }
 
 // register adds a pending image, and a task that is not listed to read it.
-func (s *Service) register(ctx context.Context, who iam.Principal, img *records.Image, from records.Location, stored []records.Mapping, tagged tags.Set) error {
+func (s *Service) register(
+	ctx context.Context, who iam.Principal, img *records.Image, from records.Location, stored []records.Mapping,
+	tagged tags.Set,
+) error {
 	task := &records.Import{
-		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Image: img.ID, Bucket: from.Bucket, Key: from.Key, Size: from.Size, Stored: stored,
+		ID: ids.New(ids.ImportImageTask), Account: who.AccountID, Image: img.ID, Bucket: from.Bucket, Key: from.Key,
+		Size: from.Size, Stored: stored,
 		Register: true, Status: records.ImportActive, Created: img.Created, Principal: who.Lasting(),
 	}
 	return s.store.Update(ctx, "compute.Register", func(v kv.View, b *kv.Batch) error {
@@ -117,7 +121,9 @@ func (s *Service) Import(ctx context.Context, who iam.Principal, in ImportInput)
 }
 
 // Imports returns the import tasks of one kind of an account and their tags.
-func (s *Service) Imports(ctx context.Context, account string, kind ids.Kind) ([]*records.Import, map[string]tags.Set, error) {
+func (s *Service) Imports(
+	ctx context.Context, account string, kind ids.Kind,
+) ([]*records.Import, map[string]tags.Set, error) {
 	var all []*records.Import
 	var tagged map[string]tags.Set
 	err := s.store.View(ctx, func(v kv.View) error {

@@ -17,12 +17,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ImportSnapshot makes a snapshot of a disk image in S3, which is read with the permissions of who. It returns the task that
-// shows the progress. It does not look at the fields of in that describe an image.
-func (s *Service) ImportSnapshot(ctx context.Context, who iam.Principal, in ImportInput, e volumekey.Encryption) (task *records.Import, err error) {
+// ImportSnapshot makes a snapshot of a disk image in S3, which is read with the permissions of who. It returns the task
+// that shows the progress. It does not look at the fields of in that describe an image.
+func (s *Service) ImportSnapshot(
+	ctx context.Context, who iam.Principal, in ImportInput, e volumekey.Encryption,
+) (task *records.Import, err error) {
 	task = &records.Import{
-		ID: ids.New(ids.ImportSnapshotTask), Account: who.AccountID, Snapshot: ids.New(ids.Snapshot), Description: in.Description,
-		Status: records.ImportActive, Created: records.Millis(time.Now()), Principal: who.Lasting(),
+		ID: ids.New(ids.ImportSnapshotTask), Account: who.AccountID, Snapshot: ids.New(ids.Snapshot),
+		Description: in.Description,
+		Status:      records.ImportActive, Created: records.Millis(time.Now()), Principal: who.Lasting(),
 	}
 	if task.Bucket, task.Key, err = splitLocation(in.Location); err != nil {
 		return nil, err
@@ -56,11 +59,14 @@ func (s *Service) ImportSnapshot(ctx context.Context, who iam.Principal, in Impo
 // convertSnapshot completes a snapshot of a task with the disk image in a file, and returns the format of that.
 func (s *Service) convertSnapshot(ctx context.Context, t *records.Import, id, path string) (format string, err error) {
 	err = s.snapshots.Fill(ctx, id, func(_ *records.Snapshot, key chunk.Key) (err error) {
-		if err := s.snapshots.DiscardBlocks(ctx, id); err != nil { // an earlier try may have read another version of the object
+		// An earlier try may have read another version of the object.
+		if err := s.snapshots.DiscardBlocks(ctx, id); err != nil {
 			return err
 		}
 		var disk records.Image
-		if format, err = s.convertDisk(ctx, &disk, path, func(path string) error { return s.snapshots.ImportFile(ctx, id, key, path) }); err != nil {
+		if format, err = s.convertDisk(ctx, &disk, path, func(path string) error {
+			return s.snapshots.ImportFile(ctx, id, key, path)
+		}); err != nil {
 			return err
 		}
 		return s.snapshots.UpdatePending(ctx, id, func(_ *records.Tx, p *records.Snapshot) error {
@@ -78,11 +84,15 @@ func (s *Service) convertSnapshot(ctx context.Context, t *records.Import, id, pa
 	return format, err
 }
 
-// convertSet makes snapshots of several disk images, and the mappings of img for them. It returns the format of the first.
-func (s *Service) convertSet(ctx context.Context, who iam.Principal, t *records.Import, img *records.Image, paths []string) (format string, err error) {
+// convertSet makes snapshots of several disk images, and the mappings of img for them. It returns the format of the
+// first.
+func (s *Service) convertSet(
+	ctx context.Context, who iam.Principal, t *records.Import, img *records.Image, paths []string,
+) (format string, err error) {
 	if img.Disks = t.Stored; len(t.Stored) == 0 {
 		for n := range paths {
-			img.Disks = append(img.Disks, records.Mapping{Device: fmt.Sprintf("/dev/sd%c", 'a'+n), Snapshot: paths[n], Delete: true})
+			img.Disks = append(img.Disks,
+				records.Mapping{Device: fmt.Sprintf("/dev/sd%c", 'a'+n), Snapshot: paths[n], Delete: true})
 		}
 		img.Disks[0].Device = img.RootName
 	}
@@ -108,7 +118,9 @@ func (s *Service) convertSet(ctx context.Context, who iam.Principal, t *records.
 }
 
 // snapshotFor returns the snapshot for disk n of a task, and makes it unless an earlier try has.
-func (s *Service) snapshotFor(ctx context.Context, who iam.Principal, observed *records.Import, n int, encrypted bool) (id string, err error) {
+func (s *Service) snapshotFor(
+	ctx context.Context, who iam.Principal, observed *records.Import, n int, encrypted bool,
+) (id string, err error) {
 	err = s.store.Update(ctx, "compute.snapshotFor", func(v kv.View, b *kv.Batch) error {
 		row, t := records.ImportRow(observed.Account, observed.ID), new(records.Import)
 		val, err := v.Get(row)
@@ -120,7 +132,8 @@ func (s *Service) snapshotFor(ctx context.Context, who iam.Principal, observed *
 			return nil
 		}
 		p := &records.Snapshot{ID: ids.New(ids.Snapshot), Description: "Created for " + t.Image}
-		if p.Key, err = s.keys.NewKey(ctx, v, who, p.ID, volumekey.Encryption{On: encrypted}, &records.Content{}); err != nil {
+		if p.Key, err = s.keys.NewKey(ctx, v, who, p.ID, volumekey.Encryption{On: encrypted},
+			&records.Content{}); err != nil {
 			return err
 		}
 		id, t.Snapshots = p.ID, append(t.Snapshots, p.ID)

@@ -50,19 +50,21 @@ func (u *unpacked) remove() (err error) {
 
 func (s *Service) unpackDisk(ctx context.Context, u *unpacked, body io.Reader) error {
 	if len(u.disks) == u.most {
-		return badArchive(fmt.Sprintf("there are several disks, more than %d; ImportImage takes up to %d", u.most, compute.MaxDisks))
+		return badArchive(fmt.Sprintf("there are several disks, more than %d; ImportImage takes up to %d", u.most,
+			compute.MaxDisks))
 	}
 	path, err := s.scratch.WriteTemp(ctx, fmt.Sprintf("%s.disk%d", u.name, len(u.disks)), body)
 	u.disks = append(u.disks, path)
 	return err
 }
 
-// unpack adds a disk image that may be gzip'd to u, or the disks of a tar archive such as an OVA in their order. The names in an
-// archive only tell disks from other files; they never become paths.
+// unpack adds a disk image that may be gzip'd to u, or the disks of a tar archive such as an OVA in their order. The
+// names in an archive only tell disks from other files; they never become paths.
 func (s *Service) unpack(ctx context.Context, u *unpacked, body io.Reader) (err error) {
 	defer func() {
 		_, corrupt := errors.AsType[flate.CorruptInputError](err)
-		if corrupt || errors.Is(err, gzip.ErrHeader) || errors.Is(err, gzip.ErrChecksum) || errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF) {
+		if corrupt || errors.Is(err, gzip.ErrHeader) || errors.Is(err, gzip.ErrChecksum) ||
+			errors.Is(err, tar.ErrHeader) || errors.Is(err, io.ErrUnexpectedEOF) {
 			err = diskfile.BadDiskError("unpacked", &diskfile.DiskError{Text: "it is damaged or cut off", Err: err})
 		}
 	}()

@@ -80,8 +80,8 @@ func (s *Service) runImport(ctx context.Context, t *records.Import) error {
 	})
 }
 
-// failImport records that an import failed. An image of RegisterImage stays, in state failed; an image of ImportImage is
-// removed.
+// failImport records that an import failed. An image of RegisterImage stays, in state failed; an image of ImportImage
+// is removed.
 func (s *Service) failImport(v kv.View, b *kv.Batch, t *records.Import, failure error) error {
 	s.log.Warn("an image cannot be imported", "task", t.ID, "image", t.Image, "err", failure)
 	msg := "ClientError: the image cannot be read."
@@ -104,7 +104,8 @@ func (s *Service) failImport(v kv.View, b *kv.Batch, t *records.Import, failure 
 	return s.dropImported(v, b, t)
 }
 
-// fetchImport copies and converts the object. It returns the finished image, if any, and the original format of the disk.
+// fetchImport copies and converts the object. It returns the finished image, if any, and the original format of the
+// disk.
 func (s *Service) fetchImport(ctx context.Context, t *records.Import) (img *records.Image, format string, err error) {
 	// The permissions are those that the principal has now, not those at the time of the request.
 	who, err := s.iam.LastingPrincipal(ctx, t.Principal)
@@ -144,7 +145,8 @@ func (s *Service) fetchImport(ctx context.Context, t *records.Import) (img *reco
 		err = badArchive("its kernel or its initrd is missing")
 	case img == nil:
 		format, err = s.convertSnapshot(ctx, t, t.Snapshot, u.disks[0])
-	case len(u.disks) > 1 || len(t.Stored) > 0 || len(t.Snapshots) > 0 || settings.Encrypt && !t.Register: // only snapshots are encrypted
+	// Only snapshots are encrypted.
+	case len(u.disks) > 1 || len(t.Stored) > 0 || len(t.Snapshots) > 0 || settings.Encrypt && !t.Register:
 		format, err = s.convertSet(ctx, who, t, img, u.disks)
 	default:
 		format, err = s.convertDisk(ctx, img, u.disks[0], func(path string) error {

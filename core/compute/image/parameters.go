@@ -7,8 +7,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 )
 
-// ImageParameters returns the images that public parameters name, by the names of those. The operator publishes a public image of
-// the root account by giving it a tag whose key is such a name, /aws/service/…. Of several the newest counts.
+// ImageParameters returns the images that public parameters name, by the names of those. The operator publishes a
+// public image of the root account by giving it a tag whose key is such a name, /aws/service/…. Of several the newest
+// counts.
 func (s *Service) ImageParameters(ctx context.Context) (map[string]*records.Image, error) {
 	_, root := s.iam.Root()
 	images, tagged, err := s.Images(ctx, root.Principal.AccountID)
@@ -18,7 +19,8 @@ func (s *Service) ImageParameters(ctx context.Context) (map[string]*records.Imag
 			continue
 		}
 		for _, t := range tagged[img.ID] {
-			if old := named[t.Key]; strings.HasPrefix(t.Key, "/aws/service/") && (old == nil || old.Created < img.Created) {
+			if old := named[t.Key]; strings.HasPrefix(t.Key, "/aws/service/") &&
+				(old == nil || old.Created < img.Created) {
 				named[t.Key] = img
 			}
 		}

@@ -63,7 +63,8 @@ func New(c Config) *Service {
 }
 
 // Uploader writes an object to a user's bucket with the permissions of who.
-type Uploader func(ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag) error
+type Uploader func(ctx context.Context, who iam.Principal, to records.Location, body io.Reader,
+	tagged []records.Tag) error
 
 // sweepInterval is the time between two runs of a job that looks for things to remove.
 const sweepInterval = time.Minute

@@ -21,8 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// A stored image is a gzip'd tar archive: image.json, then kernel and initrd if it has them, then N.qcow2 for each mapping
-// with a snapshot, in their order.
+// A stored image is a gzip'd tar archive: image.json, then kernel and initrd if it has them, then N.qcow2 for each
+// mapping with a snapshot, in their order.
 const (
 	storedHead    = "image.json"
 	storedVersion = 1
@@ -38,11 +38,15 @@ type storedImage struct {
 }
 
 // packImage writes a stored image to a file.
-func (s *Service) packImage(ctx context.Context, img *records.Image, disks []*records.Snapshot, path string) (err error) {
+func (s *Service) packImage(
+	ctx context.Context, img *records.Image, disks []*records.Snapshot, path string,
+) (err error) {
 	src := &img.Source
 	head, err := json.Marshal(storedImage{
-		Version: storedVersion, Name: img.Name, Description: img.Description, Architecture: img.Architecture, BootMode: img.BootMode, IMDS: img.IMDS,
-		Cmdline: src.Cmdline, ENA: img.ENA, SRIOV: img.SRIOV, Kernel: src.Kernel.Key != "", Initrd: src.Initrd.Key != "", Disks: img.Mappings(),
+		Version: storedVersion, Name: img.Name, Description: img.Description, Architecture: img.Architecture,
+		BootMode: img.BootMode, IMDS: img.IMDS,
+		Cmdline: src.Cmdline, ENA: img.ENA, SRIOV: img.SRIOV, Kernel: src.Kernel.Key != "",
+		Initrd: src.Initrd.Key != "", Disks: img.Mappings(),
 	})
 	if err != nil {
 		return err
@@ -56,7 +60,8 @@ func (s *Service) packImage(ctx context.Context, img *records.Image, disks []*re
 	defer func() { err = errors.Join(err, archive.Close(), z.Close(), f.Close(), diskfile.Remove(disk)) }()
 	add := func(name string) func(io.Reader, int64) error {
 		return func(body io.Reader, size int64) error {
-			err := archive.WriteHeader(&tar.Header{Name: name, Size: size, Mode: 0o600, ModTime: records.Time(img.Created)})
+			err := archive.WriteHeader(&tar.Header{Name: name, Size: size, Mode: 0o600,
+				ModTime: records.Time(img.Created)})
 			if err == nil {
 				_, err = io.Copy(archive, diskfile.ContextReader(ctx, body))
 			}
@@ -75,9 +80,11 @@ func (s *Service) packImage(ctx context.Context, img *records.Image, disks []*re
 	return err
 }
 
-// RestoreImage makes an image of a stored one. It is pending until the object has been read. An empty name means the one
-// that it had.
-func (s *Service) RestoreImage(ctx context.Context, who iam.Principal, from records.Location, name string, tagged tags.Set) (img *records.Image, err error) {
+// RestoreImage makes an image of a stored one. It is pending until the object has been read. An empty name means the
+// one that it had.
+func (s *Service) RestoreImage(
+	ctx context.Context, who iam.Principal, from records.Location, name string, tagged tags.Set,
+) (img *records.Image, err error) {
 	if from.Size, err = s.readableSize(ctx, who, from.Bucket, from.Key); err != nil {
 		return nil, err
 	}
@@ -88,10 +95,12 @@ func (s *Service) RestoreImage(ctx context.Context, who iam.Principal, from reco
 	defer body.Close()
 	head, err := readStoredHead(body)
 	if err != nil {
-		return nil, &errs.E{Kind: errs.Invalid, Reason: "InvalidParameter", Msg: "The object is not an image that a server of this kind has stored.", Err: err}
+		return nil, &errs.E{Kind: errs.Invalid, Reason: "InvalidParameter",
+			Msg: "The object is not an image that a server of this kind has stored.", Err: err}
 	}
 	sp := Spec{
-		Name: cmp.Or(name, head.Name), Description: head.Description, Architecture: head.Architecture, RootName: head.Disks[0].Device,
+		Name: cmp.Or(name, head.Name), Description: head.Description, Architecture: head.Architecture,
+		RootName: head.Disks[0].Device,
 		BootMode: head.BootMode, IMDS: head.IMDS, ENA: head.ENA, SRIOV: head.SRIOV, Cmdline: head.Cmdline,
 	}
 	if err := sp.check(); err != nil {

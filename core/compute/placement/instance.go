@@ -12,7 +12,8 @@ import (
 
 // requirements returns what an instance needs of a host, and loads the hosts.
 func requirements(tx *records.Tx, i *records.Instance) (schedule.Request, error) {
-	r := schedule.Request{Zone: i.Zone, Architecture: i.Architecture, VCPUs: int64(i.VCPUs), MemoryMiB: int64(i.MemoryMiB)}
+	r := schedule.Request{Zone: i.Zone, Architecture: i.Architecture, VCPUs: int64(i.VCPUs),
+		MemoryMiB: int64(i.MemoryMiB)}
 	if i.Placement.Group != "" {
 		g, err := tx.Group(i.Placement.Group)
 		if err != nil {
@@ -41,8 +42,8 @@ func PickHost(tx *records.Tx, i *records.Instance) error {
 	return nil
 }
 
-// Reserve reserves capacity for an instance on a host that has its disks, even if that is cordoned. It fails if the host is
-// among avoid.
+// Reserve reserves capacity for an instance on a host that has its disks, even if that is cordoned. It fails if the
+// host is among avoid.
 func Reserve(tx *records.Tx, i *records.Instance, host string, avoid []string) error {
 	r, err := requirements(tx, i)
 	if err != nil {
@@ -61,8 +62,8 @@ func Reserve(tx *records.Tx, i *records.Instance, host string, avoid []string) e
 	return nil
 }
 
-// PlaceStart finds the host for an instance that was stopped: its own if that is open and has capacity, since nothing has to be
-// copied then.
+// PlaceStart finds the host for an instance that was stopped: its own if that is open and has capacity, since nothing
+// has to be copied then.
 func PlaceStart(tx *records.Tx, i *records.Instance) error {
 	own, err := records.GetHost(tx.View, i.Host)
 	if errors.Is(err, kv.ErrNotFound) {
@@ -87,7 +88,8 @@ func PlaceStart(tx *records.Tx, i *records.Instance) error {
 		}
 		return records.NoCapacityError(i, "the host that has its volumes is lost")
 	}
-	if _, unfit := schedule.Pick([]schedule.Host{*tx.Host(i.Host)}, r); unfit != nil && own.State == records.HostUp && len(tx.Hosts) > 1 {
+	if _, unfit := schedule.Pick([]schedule.Host{*tx.Host(i.Host)}, r); unfit != nil && own.State == records.HostUp &&
+		len(tx.Hosts) > 1 {
 		if why, err := BeginMove(tx, i); why == "" || err != nil {
 			return err
 		}
@@ -115,7 +117,8 @@ func JoinGroup(tx *records.Tx, i *records.Instance, p records.Placement) (err er
 	}
 	if g.Strategy == "cluster" && g.Instances > 0 {
 		if i.Zone = cmp.Or(i.Zone, g.Zone); i.Zone != g.Zone {
-			return records.InvalidValuef("The cluster placement group '%s' is in the Availability Zone %s.", g.Name, g.Zone)
+			return records.InvalidValuef("The cluster placement group '%s' is in the Availability Zone %s.",
+				g.Name, g.Zone)
 		}
 	}
 	i.Placement = records.Placement{Group: g.ID, Name: g.Name, Partition: p.Partition}

@@ -12,11 +12,13 @@ import (
 // AllMirrored reports whether all volumes of an instance are meant to have a copy on a second host.
 func AllMirrored(tx *records.Tx, i *records.Instance) (bool, error) {
 	all, err := tx.VolumesOf(i)
-	return len(all) > 0 && !slices.ContainsFunc(all, func(d *records.Volume) bool { return !d.Mirrored }), records.IgnoreNotFound(err)
+	return len(all) > 0 && !slices.ContainsFunc(all, func(d *records.Volume) bool {
+		return !d.Mirrored
+	}), records.IgnoreNotFound(err)
 }
 
-// RecoveryHost returns the other host that has a current copy of all volumes of an instance; "" if there is none. Volumes that have
-// not reached the instance yet follow it.
+// RecoveryHost returns the other host that has a current copy of all volumes of an instance; "" if there is none.
+// Volumes that have not reached the instance yet follow it.
 func RecoveryHost(tx *records.Tx, i *records.Instance) (host string, err error) {
 	all, err := tx.VolumesOf(i)
 	for _, d := range all {
@@ -53,7 +55,8 @@ func MoveVolumes(tx *records.Tx, i *records.Instance, from, to string, lost bool
 		case err != nil:
 			return err
 		case d.Host != from && lost: // its host finds where it belongs now
-		case d.Host != from, d.MirrorHost != to, d.MirrorState() != records.MirrorInSync, len(d.OtherInstances) > 0, lost && !d.Mirrored:
+		case d.Host != from, d.MirrorHost != to, d.MirrorState() != records.MirrorInSync, len(d.OtherInstances) > 0,
+			lost && !d.Mirrored:
 			return records.HostsChangedError(d)
 		default:
 			d.PromoteMirror(lost)
@@ -101,12 +104,13 @@ func CancelMove(tx *records.Tx, i *records.Instance) error {
 	if errs.ReasonOf(err) != records.NoCapacity {
 		return err
 	}
-	i.MarkStopped(tx.Now, records.NewReason(records.ReasonNoCapacity, "Insufficient capacity to satisfy instance request"))
+	i.MarkStopped(tx.Now, records.NewReason(records.ReasonNoCapacity,
+		"Insufficient capacity to satisfy instance request"))
 	return tx.Network().StopInstance(i.ID)
 }
 
-// TakeOver gives an instance of a lost host to the host that mirrors its volumes, if there is one. Neither a cordon nor a
-// placement group prevents that, since there is no other choice.
+// TakeOver gives an instance of a lost host to the host that mirrors its volumes, if there is one. Neither a cordon nor
+// a placement group prevents that, since there is no other choice.
 func TakeOver(tx *records.Tx, i *records.Instance) (ok bool, err error) {
 	to, err := RecoveryHost(tx, i)
 	if err != nil || to == "" {

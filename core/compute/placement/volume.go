@@ -26,12 +26,13 @@ func ReadHosts(v kv.View) (HostsByID, error) {
 // takes reports whether a host can take a copy of a volume.
 func (all HostsByID) takes(host string, d *records.Volume) bool {
 	h, first := all[host], all[d.Host]
-	return host != d.Host && h.State == records.HostUp && !h.Draining && !h.Removed && slices.Contains(h.Zones, d.Zone) &&
+	return host != d.Host && h.State == records.HostUp && !h.Draining && !h.Removed &&
+		slices.Contains(h.Zones, d.Zone) &&
 		h.Hypervisor == first.Hypervisor && h.Architecture == first.Architecture
 }
 
-// pick returns the first of the preferred hosts that takes a copy, or else any, or an empty string. That is the same one for
-// all volumes of an instance.
+// pick returns the first of the preferred hosts that takes a copy, or else any, or an empty string. That is the same
+// one for all volumes of an instance.
 func (all HostsByID) pick(d *records.Volume, preferred ...string) (best string) {
 	for _, host := range preferred {
 		if all.takes(host, d) {
@@ -40,7 +41,8 @@ func (all HostsByID) pick(d *records.Volume, preferred ...string) (best string) 
 	}
 	highest := ""
 	for host := range all {
-		if rank := sha256.Sum256([]byte(cmp.Or(d.Instance, d.ID) + host)); string(rank[:]) > highest && all.takes(host, d) {
+		if rank := sha256.Sum256([]byte(cmp.Or(d.Instance, d.ID) + host)); string(rank[:]) > highest &&
+			all.takes(host, d) {
 			best, highest = host, string(rank[:])
 		}
 	}
@@ -100,11 +102,13 @@ func MoveVolumeToInstance(tx *records.Tx, d *records.Volume, i *records.Instance
 		return records.VolumeMovingError(d)
 	case d.Host == i.Host:
 	case d.Instance != i.ID:
-		return records.Unsupportedf("The Multi-Attach volume '%s' is in use on another host than that of the instance '%s'.", d.ID, i.ID)
+		return records.Unsupportedf("The Multi-Attach volume '%s' is in use on another host than that of the "+
+			"instance '%s'.", d.ID, i.ID)
 	case hosts[d.Host].State != records.HostUp:
 		return errs.New(errs.Conflict, records.WrongState, "The host of the volume '%s' is not up.", d.ID).On(d.ID)
 	case hosts[d.Host].Hypervisor != hosts[i.Host].Hypervisor:
-		return records.Unsupportedf("The hosts of the volume '%s' and of the instance '%s' have different hypervisors.", d.ID, i.ID)
+		return records.Unsupportedf("The hosts of the volume '%s' and of the instance '%s' have different hypervisors.",
+			d.ID, i.ID)
 	}
 	if d.Mirrored { // its host gives the mirror up, once it has seen its own files
 		d.Moving = d.MirrorHost == i.Host

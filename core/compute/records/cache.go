@@ -6,9 +6,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// recordCache keeps decoded records by the revision of their rows, so that a listing does not decode unchanged rows again.
-// It never returns stale records: the caller reads the rows and their revisions from its view, and the cache is only asked
-// for the record of that revision. The records are shared and must not be changed.
+// recordCache keeps decoded records by the revision of their rows, so that a listing does not decode unchanged rows
+// again. It never returns stale records: the caller reads the rows and their revisions from its view, and the cache is
+// only asked for the record of that revision. The records are shared and must not be changed.
 type recordCache[T any] struct {
 	mu         sync.Mutex
 	young, old map[string]cachedRecord[T]
@@ -19,8 +19,8 @@ type cachedRecord[T any] struct {
 	v   T
 }
 
-// cacheSize is how many records the map young holds. When it is full, it replaces old, so the records that were not used
-// recently are dropped.
+// cacheSize is how many records the map young holds. When it is full, it replaces old, so the records that were not
+// used recently are dropped.
 const cacheSize = 16384
 
 func (m *recordCache[T]) get(key []byte, rev kv.Index) (v T, ok bool) {

@@ -64,8 +64,8 @@ const (
 	UnrelatedSnapshots errs.Reason = "UNRELATED_SNAPSHOTS"
 )
 
-// InstanceStateError returns the error for an action that is not possible in the state of the instance. Terraform compares the
-// beginning of the message.
+// InstanceStateError returns the error for an action that is not possible in the state of the instance. Terraform
+// compares the beginning of the message.
 func InstanceStateError(i *Instance, verb string) error {
 	return errs.New(errs.Conflict, IncorrectState,
 		"The instance '%s' is not in a state from which it can be %s.", i.ID, verb).On(i.ID)
@@ -108,12 +108,14 @@ const (
 // NoCapacityError returns the error for an instance that fits on no host.
 func NoCapacityError(i *Instance, why string) error {
 	return errs.New(errs.Unavailable, NoCapacity,
-		"We currently do not have sufficient %s capacity in the Availability Zone you requested (%s): %s.", i.Type, i.Zone, why).On(i.ID)
+		"We currently do not have sufficient %s capacity in the Availability Zone you requested (%s): %s.", i.Type,
+		i.Zone, why).On(i.ID)
 }
 
 // NoRootVolumeError returns the error for an instance whose root volume is detached.
 func NoRootVolumeError(i *Instance) error {
-	return InvalidValuef("Invalid value '%s' for instanceId. Instance does not have a volume attached at root (%s)", i.ID, i.RootName)
+	return InvalidValuef("Invalid value '%s' for instanceId. Instance does not have a volume attached at root (%s)",
+		i.ID, i.RootName)
 }
 
 // UnknownGroup returns the error for a placement group that does not exist.
@@ -148,8 +150,8 @@ func HostsChangedError(d *Volume) error {
 	return errs.New(errs.Conflict, WrongState, "The hosts of the volume '%s' have changed.", d.ID).On(d.ID)
 }
 
-// Problem returns what to tell the owner about an error with a volume or a snapshot that another try would not resolve. It
-// returns an empty string for other errors.
+// Problem returns what to tell the owner about an error with a volume or a snapshot that another try would not resolve.
+// It returns an empty string for other errors.
 func Problem(err error) string {
 	var e *errs.E
 	switch {

@@ -46,8 +46,8 @@ func (h *HostUsage) RequireUnchanged(b *kv.Batch) {
 	b.IfRevision(LeaseRow(h.ID), h.LeaseRevision)
 }
 
-// Host returns a host and its free capacity: that of the view, less what this change reserves. It returns nil if there is
-// no such host. The hosts must be loaded.
+// Host returns a host and its free capacity: that of the view, less what this change reserves. It returns nil if there
+// is no such host. The hosts must be loaded.
 func (tx *Tx) Host(id string) *schedule.Host {
 	for i := range tx.Hosts {
 		if tx.Hosts[i].ID == id {
@@ -67,7 +67,8 @@ func (tx *Tx) LoadHosts() error {
 		vcpus, err := GetCounter(tx.View, usedVCPUsRow(h.ID))
 		mib, err2 := GetCounter(tx.View, usedMemoryRow(h.ID))
 		hosts = append(hosts, schedule.Host{
-			ID: h.ID, Zones: h.Zones, Architecture: h.Architecture, Up: h.State == HostUp && !h.Removed, VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB,
+			ID: h.ID, Zones: h.Zones, Architecture: h.Architecture, Up: h.State == HostUp && !h.Removed, VCPUs: h.VCPUs,
+			MemoryMiB: h.MemoryMiB,
 			UsedVCPUs: vcpus, UsedMiB: mib, Hypervisor: h.Hypervisor, Cordoned: h.Cordoned, Draining: h.Draining,
 			Unresponsive: tx.store.cfg.Unresponsive != nil && tx.store.cfg.Unresponsive(h.ID),
 		})

@@ -56,7 +56,8 @@ func LaunchableImage(r Reader, account, id string) (*Image, error) {
 		return nil, err
 	}
 	if img.State != ImageAvailable {
-		return nil, errs.New(errs.Conflict, ImageUnavailable, "The image ID '%s' is not available: it is %s.", id, img.State).On(id)
+		return nil, errs.New(errs.Conflict, ImageUnavailable,
+			"The image ID '%s' is not available: it is %s.", id, img.State).On(id)
 	}
 	return img, nil
 }
@@ -71,7 +72,8 @@ func (img *Image) Mappings() []Mapping {
 	if len(img.Disks) > 0 {
 		return img.Disks
 	}
-	return []Mapping{{Device: img.RootName, Snapshot: img.Snapshot, SizeGiB: img.SizeGiB, Type: DefaultVolumeType, Delete: true}}
+	return []Mapping{{Device: img.RootName, Snapshot: img.Snapshot, SizeGiB: img.SizeGiB, Type: DefaultVolumeType,
+		Delete: true}}
 }
 
 // HasSnapshot reports whether a mapping of the image names the snapshot.
@@ -79,7 +81,8 @@ func (img *Image) HasSnapshot(snapshot string) bool {
 	return slices.ContainsFunc(img.Mappings(), func(m Mapping) bool { return m.Snapshot == snapshot })
 }
 
-// KernelID returns the id of the kernel that is booted, or an empty string. It has the digits of the image that brought it.
+// KernelID returns the id of the kernel that is booted, or an empty string. It has the digits of the image that brought
+// it.
 func (src *Source) KernelID() string { return src.Kernel.id(ids.Kernel) }
 
 // RAMDiskID is like KernelID, for the initrd.
@@ -113,14 +116,15 @@ func (t *Import) End(status, message string, now time.Time) {
 	}
 }
 
-// ImportedSnapshot returns the snapshot that stands for the disk of an imported image, or nil for other images. It has no
-// row and no chunks, and goes with its image.
+// ImportedSnapshot returns the snapshot that stands for the disk of an imported image, or nil for other images. It has
+// no row and no chunks, and goes with its image.
 func (img *Image) ImportedSnapshot() *Snapshot {
 	if len(img.Disks) > 0 || img.Recycled || img.State != ImageAvailable && img.State != ImageDisabled {
 		return nil
 	}
 	return &Snapshot{
-		ID: img.Snapshot, Account: img.Account, Image: img.ID, Description: "The disk of " + img.ID, SizeGiB: img.SizeGiB, Disk: img.Source.Disk,
+		ID: img.Snapshot, Account: img.Account, Image: img.ID, Description: "The disk of " + img.ID,
+		SizeGiB: img.SizeGiB, Disk: img.Source.Disk,
 		State: SnapshotCompleted, Progress: 100, Started: img.Created, Public: img.Public, Shared: img.Shared,
 	}
 }

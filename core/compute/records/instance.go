@@ -84,7 +84,8 @@ func (i *Instance) dropMemory() {
 
 // HibernatedError is the error for a change that the saved memory would not fit.
 func (i *Instance) HibernatedError() error {
-	return errs.New(errs.Conflict, IncorrectState, "The instance '%s' is hibernated. Start it first, or stop it with Force to drop its memory.", i.ID).On(i.ID)
+	return errs.New(errs.Conflict, IncorrectState,
+		"The instance '%s' is hibernated. Start it first, or stop it with Force to drop its memory.", i.ID).On(i.ID)
 }
 
 // reservedHosts returns the hosts on which an instance has processors and memory reserved. i may be nil.
@@ -150,8 +151,8 @@ func (m MetadataOptions) OrDefault(img *Image) MetadataOptions {
 	return m
 }
 
-// HasAllPorts reports whether the machine has a port for every volume that an instance can have. Each port makes a start slower
-// and takes memory of the host, so the small types go without.
+// HasAllPorts reports whether the machine has a port for every volume that an instance can have. Each port makes a
+// start slower and takes memory of the host, so the small types go without.
 func (i *Instance) HasAllPorts() bool { return i.MemoryMiB >= 2048 }
 
 // Attachment returns the attachment of a volume, or nil.
@@ -170,8 +171,8 @@ func (i *Instance) HasRoot() bool {
 // Leaving reports whether the volume is being detached.
 func (d *Disk) Leaving() bool { return d.State == Detaching || d.State == Busy }
 
-// updateHosts writes what follows for hosts from a change of an instance: their counters, with the condition that they have capacity,
-// and their assignments.
+// updateHosts writes what follows for hosts from a change of an instance: their counters, with the condition that they
+// have capacity, and their assignments.
 func (tx *Tx) updateHosts(before, after *Instance) error {
 	for _, id := range without(after.reservedHosts(), before.reservedHosts()) {
 		if err := tx.LoadHosts(); err != nil {

@@ -15,8 +15,8 @@ type GroupInTx struct {
 	Revision kv.Index
 }
 
-// Neighbors returns the hosts that a further instance should go to, and those that it must not. A partition keeps to its
-// hosts, so that some are left for the others.
+// Neighbors returns the hosts that a further instance should go to, and those that it must not. A partition keeps to
+// its hosts, so that some are left for the others.
 func (g *PlacementGroup) Neighbors(partition int) (near, avoid []string) {
 	for _, at := range g.Places {
 		if g.Strategy == "spread" || at.Partition != partition {
@@ -59,7 +59,8 @@ func (tx *Tx) FindGroup(p Placement) (*GroupInTx, error) {
 
 // updateGroups keeps the counts of groups.
 func (tx *Tx) updateGroups(before, after *Instance) error {
-	if before != nil && before.Placement == after.Placement && after.State != Terminated && slices.Equal(before.reservedHosts(), after.reservedHosts()) {
+	if before != nil && before.Placement == after.Placement && after.State != Terminated &&
+		slices.Equal(before.reservedHosts(), after.reservedHosts()) {
 		return nil
 	}
 	return errors.Join(tx.countInGroup(before, -1), tx.countInGroup(after, 1))
@@ -75,7 +76,9 @@ func (tx *Tx) countInGroup(i *Instance, delta int) error {
 	}
 	g.Instances, g.Zone = g.Instances+delta, i.Zone
 	for _, host := range i.reservedHosts() {
-		n := slices.IndexFunc(g.Places, func(at GroupPlace) bool { return at.Host == host && at.Partition == i.Placement.Partition })
+		n := slices.IndexFunc(g.Places, func(at GroupPlace) bool {
+			return at.Host == host && at.Partition == i.Placement.Partition
+		})
 		if n < 0 {
 			n, g.Places = len(g.Places), append(g.Places, GroupPlace{Host: host, Partition: i.Placement.Partition})
 		}

@@ -8,14 +8,14 @@ import (
 
 //msgp:limit arrays:4096 maps:64
 
-// The records below are MessagePack maps with short keys. Older programs skip fields that were added later. A change that
-// they must not skip needs a higher schema byte in front of the record.
+// The records below are MessagePack maps with short keys. Older programs skip fields that were added later. A change
+// that they must not skip needs a higher schema byte in front of the record.
 
 // State is the state of an instance, with the codes of EC2's InstanceState.
 type State uint8
 
-// Instance is one instance: what its owner asked for, the desired state and the actual state. All of it is in one row, so
-// that a reader never sees half a transition.
+// Instance is one instance: what its owner asked for, the desired state and the actual state. All of it is in one row,
+// so that a reader never sees half a transition.
 type Instance struct {
 	ID          string `msg:"id"`
 	Account     string `msg:"ac"`
@@ -47,10 +47,11 @@ type Instance struct {
 	ShutdownBehavior string          `msg:"sb,omitempty"` // stop or terminate
 	NoTerminate      bool            `msg:"nt,omitempty"` // DisableApiTermination
 	NoStop           bool            `msg:"ns,omitempty"` // DisableApiStop
-	NoRecovery       bool            `msg:"nr,omitempty"` // AutoRecovery disabled: stays stopped after a restart of its host
-	Monitoring       bool            `msg:"mn,omitempty"`
-	EBSOptimized     bool            `msg:"eo,omitempty"`
-	CPUCredits       string          `msg:"cc,omitempty"` // standard or unlimited, for burstable types
+	// AutoRecovery disabled: stays stopped after a restart of its host
+	NoRecovery   bool   `msg:"nr,omitempty"`
+	Monitoring   bool   `msg:"mn,omitempty"`
+	EBSOptimized bool   `msg:"eo,omitempty"`
+	CPUCredits   string `msg:"cc,omitempty"` // standard or unlimited, for burstable types
 
 	CanHibernate bool `msg:"hc,omitempty"`
 	Hibernated   bool `msg:"hb,omitempty"` // its memory is being saved, is saved, or is being restored
@@ -66,9 +67,10 @@ type Instance struct {
 	Imaging string `msg:"ig,omitempty"` // the image for which the guest is to shut down and start again
 
 	// The actual state.
-	State            State  `msg:"st"`
-	Host             string `msg:"ho,omitempty"` // where it runs; chosen by the commit that made the instance
-	HasRun           bool   `msg:"rr,omitempty"` // was running once; before that, a failed start terminates the instance
+	State State  `msg:"st"`
+	Host  string `msg:"ho,omitempty"` // where it runs; chosen by the commit that made the instance
+	// Was running once; before that, a failed start terminates the instance.
+	HasRun           bool   `msg:"rr,omitempty"`
 	Rebooted         uint32 `msg:"rd,omitempty"` // how many of the reboots in Reboots are done
 	Reason           Reason `msg:"re"`
 	Changed          int64  `msg:"ch,omitempty"` // when State last changed, unix milliseconds
@@ -191,12 +193,13 @@ type FastLaunch struct {
 	Changed     int64  `msg:"c"`
 }
 
-// Source lists the objects of the system's bucket that a machine boots from. Instances keep a copy of it, so that they can
-// start after their image was deregistered.
+// Source lists the objects of the system's bucket that a machine boots from. Instances keep a copy of it, so that they
+// can start after their image was deregistered.
 type Source struct {
-	Disk    Blob   `msg:"d"`
-	Format  string `msg:"f,omitempty"` // format of Disk: qcow2 or raw
-	Kernel  Blob   `msg:"k"`           // if present, machines boot it, with Initrd, instead of the boot loader on the disk
+	Disk   Blob   `msg:"d"`
+	Format string `msg:"f,omitempty"` // format of Disk: qcow2 or raw
+	// If present, machines boot it, with Initrd, instead of the boot loader on the disk.
+	Kernel  Blob   `msg:"k"`
 	Initrd  Blob   `msg:"i"`
 	Cmdline string `msg:"c,omitempty"`
 	UEFI    bool   `msg:"u,omitempty"`
@@ -229,11 +232,13 @@ type Import struct {
 	Progress     int    `msg:"pr,omitempty"`
 	Created      int64  `msg:"cr"`
 	Ended        int64  `msg:"en,omitempty"`
-	Principal    string `msg:"pc"` // who asked, as iam.Principal.Lasting names it; the object is read with its permissions
+	// Who asked, as iam.Principal.Lasting names it; the object is read with its permissions.
+	Principal string `msg:"pc"`
 
 	OtherLocations []Location `msg:"mo,omitempty"` // the objects after the first
 	Stored         []Mapping  `msg:"so,omitempty"` // of the stored image that it restores
-	Snapshots      []string   `msg:"md,omitempty"` // the snapshots of its disks so far, if the image is made of snapshots
+	// The snapshots of its disks so far, if the image is made of snapshots.
+	Snapshots []string `msg:"md,omitempty"`
 }
 
 // Location is an object in a user's bucket.
@@ -245,17 +250,18 @@ type Location struct {
 
 // Host is a machine that runs instances.
 type Host struct {
-	ID             string   `msg:"id"`
-	Zones          []string `msg:"az"`
-	Architecture   string   `msg:"ar"`
-	Hypervisor     string   `msg:"hy"` // libvirt, test or off
-	State          string   `msg:"st"` // up, lost, or down with Problem
-	Problem        string   `msg:"pb,omitempty"`
-	VCPUs          int64    `msg:"vc"` // that instances may use in total, with overcommit
-	MemoryMiB      int64    `msg:"mm"`
-	BootID         string   `msg:"bi,omitempty"` // the kernel's boot ID
-	Address        string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single machine
-	OtherAddresses []string `msg:"fa,omitempty"` // its other IPv4 addresses, which the other hosts close to their guests
+	ID           string   `msg:"id"`
+	Zones        []string `msg:"az"`
+	Architecture string   `msg:"ar"`
+	Hypervisor   string   `msg:"hy"` // libvirt, test or off
+	State        string   `msg:"st"` // up, lost, or down with Problem
+	Problem      string   `msg:"pb,omitempty"`
+	VCPUs        int64    `msg:"vc"` // that instances may use in total, with overcommit
+	MemoryMiB    int64    `msg:"mm"`
+	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
+	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single machine
+	// Its other IPv4 addresses, which the other hosts close to their guests.
+	OtherAddresses []string `msg:"fa,omitempty"`
 
 	// What the cluster says of the host. Times are unix milliseconds, and grow with every change.
 	Cordoned  bool  `msg:"co,omitempty"` // it gets no further instances

@@ -33,8 +33,9 @@ type Volume struct {
 	Fill   `msg:",flatten"`
 
 	// What the host has to do, and has done. State sums these up.
-	Creating     bool         `msg:"cg,omitempty"`
-	HasFiles     bool         `msg:"md,omitempty"` // the volume has had files, and must not start empty if they are missing
+	Creating bool `msg:"cg,omitempty"`
+	// The volume has had files, and must not start empty if they are missing.
+	HasFiles     bool         `msg:"md,omitempty"`
 	Error        string       `msg:"er,omitempty"` // why the volume cannot be used
 	Deleting     bool         `msg:"dl,omitempty"`
 	Recycled     bool         `msg:"rc,omitempty"` // the volume is in the Recycle Bin
@@ -104,7 +105,8 @@ type Modification struct {
 	Throughput int    `msg:"th,omitempty"`
 }
 
-// SealedKey is the data key of a volume or a snapshot, sealed by the key service. It is empty if there is no encryption.
+// SealedKey is the data key of a volume or a snapshot, sealed by the key service. It is empty if there is no
+// encryption.
 type SealedKey struct {
 	ID     string `msg:"i,omitempty"` // of the key that sealed it
 	ARN    string `msg:"a,omitempty"`
@@ -205,11 +207,12 @@ type Rule struct {
 	Kind        string `msg:"ki"` // the prefix of the ids that it is for
 	Description string `msg:"de,omitempty"`
 	Days        int    `msg:"dy"`
-	Include     []Tag  `msg:"in,omitempty"` // a resource needs one of them, unless there is none; an empty value matches all
-	Exclude     []Tag  `msg:"ex,omitempty"`
-	Tags        []Tag  `msg:"ta,omitempty"` // of the rule itself
-	UnlockDays  int    `msg:"ud,omitempty"` // 0 if it was never locked
-	Unlocks     int64  `msg:"un,omitempty"` // when its lock ends, once that was asked for
+	// A resource needs one of them, unless there is none; an empty value matches all.
+	Include    []Tag `msg:"in,omitempty"`
+	Exclude    []Tag `msg:"ex,omitempty"`
+	Tags       []Tag `msg:"ta,omitempty"` // of the rule itself
+	UnlockDays int   `msg:"ud,omitempty"` // 0 if it was never locked
+	Unlocks    int64 `msg:"un,omitempty"` // when its lock ends, once that was asked for
 }
 
 // Tag is a tag in a record.

@@ -38,11 +38,13 @@ func TestRecordsOfThePreviousVersionAreWrittenBackUnchanged(t *testing.T) {
 	for name, stored := range goldenRecords(t) {
 		kind, _, _ := strings.Cut(name, " ")
 		r := map[string]record{
-			"Instance": new(records.Instance), "PlacementGroup": new(records.PlacementGroup), "Image": new(records.Image),
+			"Instance": new(records.Instance), "PlacementGroup": new(records.PlacementGroup),
+			"Image":  new(records.Image),
 			"Import": new(records.Import), "Export": new(records.Export), "Host": new(records.Host),
 			"lease": new(records.HostLease), "assignment": new(records.Assignment), "Volume": new(records.Volume),
-			"Snapshot": new(records.Snapshot), "FastRestore": new(records.FastRestore), "Settings": new(records.Settings),
-			"Rule": new(records.Rule), "Recycled": new(records.Recycled),
+			"Snapshot": new(records.Snapshot), "FastRestore": new(records.FastRestore),
+			"Settings": new(records.Settings),
+			"Rule":     new(records.Rule), "Recycled": new(records.Recycled),
 		}[kind]
 		if err := records.Schema.Decode(stored, r); err != nil {
 			t.Errorf("decoding the record %q failed: %v", name, err)

@@ -26,7 +26,8 @@ func ListRules(v kv.View, account string) (all []*Rule, err error) {
 	return all, err
 }
 
-// RetentionDays returns for how many days a resource is kept when it is deleted: the longest time of the rules that match it.
+// RetentionDays returns for how many days a resource is kept when it is deleted: the longest time of the rules that
+// match it.
 func RetentionDays(v kv.View, account, id string) (days int, err error) {
 	all, err := ListRules(v, account)
 	if err != nil || len(all) == 0 {
@@ -39,7 +40,8 @@ func RetentionDays(v kv.View, account, id string) (days int, err error) {
 	}
 	kind, _ := ids.KindOf(id)
 	for _, r := range all {
-		if r.Kind == string(kind) && (len(r.Include) == 0 || slices.ContainsFunc(r.Include, has)) && !slices.ContainsFunc(r.Exclude, has) {
+		if r.Kind == string(kind) && (len(r.Include) == 0 || slices.ContainsFunc(r.Include, has)) &&
+			!slices.ContainsFunc(r.Exclude, has) {
 			days = max(days, r.Days)
 		}
 	}
@@ -89,7 +91,8 @@ func (r *Rule) Unlock() error {
 func (tx *Tx) Recycle(id string) (kept bool, err error) {
 	days, err := RetentionDays(tx.View, tx.Account, id)
 	if days > 0 {
-		stay := &Recycled{ID: id, Account: tx.Account, Entered: Millis(tx.Now), Exits: Millis(tx.Now.Add(time.Duration(days) * day))}
+		stay := &Recycled{ID: id, Account: tx.Account, Entered: Millis(tx.Now),
+			Exits: Millis(tx.Now.Add(time.Duration(days) * day))}
 		tx.Batch.Put(RecycledRow(tx.Account, id), Schema.Encode(stay))
 	}
 	return days > 0, err

@@ -16,29 +16,31 @@ import (
 // Rows of the control shard. Other packages keep rows there too, hence the common prefix. All account ids have the same
 // length, and host ids contain no slash.
 const (
-	Prefix               = "compute."
-	AssignmentPrefix     = "compute.b" // <host>/<instance>: assignment
-	CounterPrefix        = "compute.c" // <account>/<counter>: how much of a quota the account uses
-	SettingsPrefix       = "compute.d" // <account>: Settings
-	RecycledPrefix       = "compute.e" // <account><volume, snapshot or image>: Recycled
-	ImportPrefix         = "compute.f" // <account><task>
-	RulePrefix           = "compute.g" // <account><rule>: Rule
-	HostPrefix           = "compute.h" // <host>
-	InstancePrefix       = "compute.i" // <account><instance>
-	ExportPrefix         = "compute.j" // <account><task, or image that is stored>: Export
-	BlockSumPrefix       = "compute.k" // <snapshot><index>: SHA-256 of a block that was put into a pending snapshot
-	LeasePrefix          = "compute.l" // <host>
-	ImagePrefix          = "compute.m" // <image>
-	ImageNamePrefix      = "compute.n" // <account><image name>: image id
-	TerminatedPrefix     = "compute.o" // <time><account><instance>: terminated instances, by the time when they are to be removed
-	GroupPrefix          = "compute.p" // <account>i<group>: PlacementGroup; <account>n<name>: its id
-	CopyPrefix           = "compute.q" // <snapshot>: assignment of a copy that is to be made
-	FreeChunksRow        = "compute.r" // written to wake the work that frees chunks
-	SnapshotPrefix       = "compute.s" // <snapshot>
-	UsedPrefix           = "compute.u" // <host>/<counter>: how much of the host's capacity is reserved
-	VolumePrefix         = "compute.v" // <account><volume>: Volume
-	VolumeWorkPrefix     = "compute.w" // <host>/<volume>: assignment of a volume that the host has work on
-	UnusedImagePrefix    = "compute.x" // <image>: Image; deregistered, its objects are deleted once no instance needs them
+	Prefix           = "compute."
+	AssignmentPrefix = "compute.b" // <host>/<instance>: assignment
+	CounterPrefix    = "compute.c" // <account>/<counter>: how much of a quota the account uses
+	SettingsPrefix   = "compute.d" // <account>: Settings
+	RecycledPrefix   = "compute.e" // <account><volume, snapshot or image>: Recycled
+	ImportPrefix     = "compute.f" // <account><task>
+	RulePrefix       = "compute.g" // <account><rule>: Rule
+	HostPrefix       = "compute.h" // <host>
+	InstancePrefix   = "compute.i" // <account><instance>
+	ExportPrefix     = "compute.j" // <account><task, or image that is stored>: Export
+	BlockSumPrefix   = "compute.k" // <snapshot><index>: SHA-256 of a block that was put into a pending snapshot
+	LeasePrefix      = "compute.l" // <host>
+	ImagePrefix      = "compute.m" // <image>
+	ImageNamePrefix  = "compute.n" // <account><image name>: image id
+	// <time><account><instance>: terminated instances, by the time when they are to be removed
+	TerminatedPrefix = "compute.o"
+	GroupPrefix      = "compute.p" // <account>i<group>: PlacementGroup; <account>n<name>: its id
+	CopyPrefix       = "compute.q" // <snapshot>: assignment of a copy that is to be made
+	FreeChunksRow    = "compute.r" // written to wake the work that frees chunks
+	SnapshotPrefix   = "compute.s" // <snapshot>
+	UsedPrefix       = "compute.u" // <host>/<counter>: how much of the host's capacity is reserved
+	VolumePrefix     = "compute.v" // <account><volume>: Volume
+	VolumeWorkPrefix = "compute.w" // <host>/<volume>: assignment of a volume that the host has work on
+	// <image>: Image; deregistered, its objects are deleted once no instance needs them
+	UnusedImagePrefix    = "compute.x"
 	FastRestorePrefix    = "compute.y" // <account><snapshot><zone>: FastRestore
 	ObsoleteVolumePrefix = "compute.z" // <host>/<volume>: the host has to remove its files
 )
@@ -204,8 +206,8 @@ func IsInstanceOrVolume(row []byte) bool {
 	return strings.HasPrefix(string(row), InstancePrefix) || strings.HasPrefix(string(row), VolumePrefix)
 }
 
-// AssignmentOn returns the instance that a committed row assigns to host; ok is false for other rows. A host uses it to watch
-// its assignments.
+// AssignmentOn returns the instance that a committed row assigns to host; ok is false for other rows. A host uses it to
+// watch its assignments.
 func AssignmentOn(host string, row []byte) (instance string, ok bool) {
 	h, id, ok := SplitAssignment(row)
 	return id, ok && h == host
@@ -253,8 +255,8 @@ func ObsoleteVolumeOn(host string, row []byte) (volume string, ok bool) {
 	return strings.CutPrefix(string(row), ObsoleteVolumePrefix+host+"/")
 }
 
-// VolumeWorkOn returns the volume that a committed row tells host to work on; ok is false for other rows. A host watches
-// these rows as well as its assignments.
+// VolumeWorkOn returns the volume that a committed row tells host to work on; ok is false for other rows. A host
+// watches these rows as well as its assignments.
 func VolumeWorkOn(host string, row []byte) (volume string, ok bool) {
 	return strings.CutPrefix(string(row), VolumeWorkPrefix+host+"/")
 }

@@ -98,7 +98,8 @@ func (i *Instance) Stop(now time.Time, force bool) (changed bool, err error) {
 	case i.State == Running, i.State == Stopping && i.Restart:
 		if i.NoStop {
 			return false, errs.New(errs.Invalid, OperationNotPermitted,
-				"The instance '%s' may not be stopped. Modify its 'disableApiStop' instance attribute and try again.", i.ID).On(i.ID)
+				"The instance '%s' may not be stopped. Modify its 'disableApiStop' instance attribute and try again.",
+				i.ID).On(i.ID)
 		}
 		i.Enter(Stopping, now)
 		i.Desired, i.Force, i.Restart, i.MoveTo = Stopped, force, false, ""
@@ -137,10 +138,12 @@ func (i *Instance) Terminate(now time.Time, force bool) (changed bool, err error
 	for _, protection := range []struct {
 		on   bool
 		name string
-	}{{i.NoTerminate, "disableApiTermination"}, {i.NoStop, "disableApiStop"}} { // stop protection also protects from termination
+		// Stop protection also protects from termination.
+	}{{i.NoTerminate, "disableApiTermination"}, {i.NoStop, "disableApiStop"}} {
 		if protection.on {
 			return false, errs.New(errs.Invalid, OperationNotPermitted,
-				"The instance '%s' may not be terminated. Modify its '%s' instance attribute and try again.", i.ID, protection.name).On(i.ID)
+				"The instance '%s' may not be terminated. Modify its '%s' instance attribute and try again.", i.ID,
+				protection.name).On(i.ID)
 		}
 	}
 	i.shutDown(now, NewReason(ReasonUserShutdown, "User initiated shutdown"), userInitiated(now))
@@ -169,8 +172,9 @@ const (
 	ObservedRebooted                              // the reboots up to Reboots are done
 	ObservedGone                                  // nothing of the instance is left on the host
 	ObservedHibernated                            // the machine stopped as requested, and its memory is saved
-	ObservedImaged                                // the guest was shut down for the image that Text names, and is as desired again
-	ObservedFenced                                // the guest stops when the lease of its host ends
+	// The guest was shut down for the image that Text names, and is as desired again.
+	ObservedImaged
+	ObservedFenced // the guest stops when the lease of its host ends
 )
 
 // Observation is what a host reports of an instance's machine.

@@ -20,12 +20,17 @@ func TestStateMachine(t *testing.T) {
 		"terminate": func(i *Instance) (bool, error) { return i.Terminate(now, false) },
 	}
 	want := map[string]map[State]string{
-		"start":     {Pending: "pending", Running: "running", Stopping: refused, Stopped: "pending", ShuttingDown: refused, Terminated: refused},
-		"stop":      {Pending: refused, Running: "stopping", Stopping: "stopping", Stopped: "stopped", ShuttingDown: refused, Terminated: refused},
-		"reboot":    {Pending: "pending", Running: "running", Stopping: refused, Stopped: refused, ShuttingDown: refused, Terminated: refused},
-		"terminate": {Pending: "shutting-down", Running: "shutting-down", Stopping: "shutting-down", Stopped: "shutting-down", ShuttingDown: "shutting-down", Terminated: "terminated"},
+		"start": {Pending: "pending", Running: "running", Stopping: refused, Stopped: "pending",
+			ShuttingDown: refused, Terminated: refused},
+		"stop": {Pending: refused, Running: "stopping", Stopping: "stopping", Stopped: "stopped",
+			ShuttingDown: refused, Terminated: refused},
+		"reboot": {Pending: "pending", Running: "running", Stopping: refused, Stopped: refused,
+			ShuttingDown: refused, Terminated: refused},
+		"terminate": {Pending: "shutting-down", Running: "shutting-down", Stopping: "shutting-down",
+			Stopped: "shutting-down", ShuttingDown: "shutting-down", Terminated: "terminated"},
 	}
-	desired := map[State]State{Pending: Running, Running: Running, Stopping: Stopped, Stopped: Stopped, ShuttingDown: Terminated, Terminated: Terminated}
+	desired := map[State]State{Pending: Running, Running: Running, Stopping: Stopped, Stopped: Stopped,
+		ShuttingDown: Terminated, Terminated: Terminated}
 	for name, call := range calls {
 		for from, to := range want[name] {
 			i := &Instance{ID: "i-1", State: from, Desired: desired[from], Boot: 3}
@@ -57,23 +62,41 @@ func TestObservations(t *testing.T) {
 		reason  string
 		changed bool
 	}{
-		{"boots", Instance{State: Pending, Desired: Running}, Observation{Kind: ObservedRunning}, Running, Running, "", true},
-		{"an earlier boot", Instance{State: Pending, Desired: Running, Boot: 2}, Observation{Kind: ObservedShutdown, Boot: 1}, Pending, Running, "", false},
-		{"boots, but is to end", Instance{State: ShuttingDown, Desired: Terminated}, Observation{Kind: ObservedRunning}, ShuttingDown, Terminated, "", false},
-		{"powers off", Instance{State: Running, Desired: Running}, Observation{Kind: ObservedShutdown}, Stopped, Stopped, ReasonGuestShutdown, true},
-		{"powers off for good", Instance{State: Running, Desired: Running, ShutdownBehavior: "terminate"}, Observation{Kind: ObservedShutdown}, ShuttingDown, Terminated, ReasonGuestShutdown, true},
-		{"crashes", Instance{State: Running, Desired: Running, ShutdownBehavior: "terminate"}, Observation{Kind: ObservedCrashed}, Stopped, Stopped, ReasonInternal, true},
-		{"is destroyed", Instance{State: Running, Desired: Running}, Observation{Kind: ObservedDestroyed}, Stopped, Stopped, ReasonInternal, true},
-		{"never came up", Instance{State: Pending, Desired: Running}, Observation{Kind: ObservedFailed}, ShuttingDown, Terminated, ReasonInternal, true},
-		{"did not come up again", Instance{State: Pending, Desired: Running, HasRun: true}, Observation{Kind: ObservedFailed}, Stopped, Stopped, ReasonInternal, true},
-		{"stops as asked", Instance{State: Stopping, Desired: Stopped, Reason: Reason{Code: ReasonUserShutdown}}, Observation{Kind: ObservedStopped}, Stopped, Stopped, ReasonUserShutdown, true},
-		{"powers off while it stops", Instance{State: Stopping, Desired: Stopped, Reason: Reason{Code: ReasonUserShutdown}}, Observation{Kind: ObservedShutdown}, Stopped, Stopped, ReasonUserShutdown, true},
-		{"stopped already", Instance{State: Stopped, Desired: Stopped}, Observation{Kind: ObservedStopped}, Stopped, Stopped, "", false},
-		{"is gone", Instance{State: ShuttingDown, Desired: Terminated, Reason: Reason{Code: ReasonUserShutdown}}, Observation{Kind: ObservedGone}, Terminated, Terminated, ReasonUserShutdown, true},
-		{"gone, but wanted", Instance{State: Running, Desired: Running}, Observation{Kind: ObservedGone}, Running, Running, "", false},
-		{"over", Instance{State: Terminated, Desired: Terminated}, Observation{Kind: ObservedRunning}, Terminated, Terminated, "", false},
-		{"rebooted", Instance{State: Running, Desired: Running, Reboots: 2}, Observation{Kind: ObservedRebooted, Reboots: 2}, Running, Running, "", true},
-		{"rebooted, known", Instance{State: Running, Desired: Running, Reboots: 2, Rebooted: 2}, Observation{Kind: ObservedRebooted, Reboots: 2}, Running, Running, "", false},
+		{"boots", Instance{State: Pending, Desired: Running}, Observation{Kind: ObservedRunning}, Running, Running,
+			"", true},
+		{"an earlier boot", Instance{State: Pending, Desired: Running, Boot: 2},
+			Observation{Kind: ObservedShutdown, Boot: 1}, Pending, Running, "", false},
+		{"boots, but is to end", Instance{State: ShuttingDown, Desired: Terminated}, Observation{Kind: ObservedRunning},
+			ShuttingDown, Terminated, "", false},
+		{"powers off", Instance{State: Running, Desired: Running}, Observation{Kind: ObservedShutdown}, Stopped,
+			Stopped, ReasonGuestShutdown, true},
+		{"powers off for good", Instance{State: Running, Desired: Running, ShutdownBehavior: "terminate"},
+			Observation{Kind: ObservedShutdown}, ShuttingDown, Terminated, ReasonGuestShutdown, true},
+		{"crashes", Instance{State: Running, Desired: Running, ShutdownBehavior: "terminate"},
+			Observation{Kind: ObservedCrashed}, Stopped, Stopped, ReasonInternal, true},
+		{"is destroyed", Instance{State: Running, Desired: Running}, Observation{Kind: ObservedDestroyed}, Stopped,
+			Stopped, ReasonInternal, true},
+		{"never came up", Instance{State: Pending, Desired: Running}, Observation{Kind: ObservedFailed}, ShuttingDown,
+			Terminated, ReasonInternal, true},
+		{"did not come up again", Instance{State: Pending, Desired: Running, HasRun: true},
+			Observation{Kind: ObservedFailed}, Stopped, Stopped, ReasonInternal, true},
+		{"stops as asked", Instance{State: Stopping, Desired: Stopped, Reason: Reason{Code: ReasonUserShutdown}},
+			Observation{Kind: ObservedStopped}, Stopped, Stopped, ReasonUserShutdown, true},
+		{"powers off while it stops",
+			Instance{State: Stopping, Desired: Stopped, Reason: Reason{Code: ReasonUserShutdown}},
+			Observation{Kind: ObservedShutdown}, Stopped, Stopped, ReasonUserShutdown, true},
+		{"stopped already", Instance{State: Stopped, Desired: Stopped}, Observation{Kind: ObservedStopped}, Stopped,
+			Stopped, "", false},
+		{"is gone", Instance{State: ShuttingDown, Desired: Terminated, Reason: Reason{Code: ReasonUserShutdown}},
+			Observation{Kind: ObservedGone}, Terminated, Terminated, ReasonUserShutdown, true},
+		{"gone, but wanted", Instance{State: Running, Desired: Running}, Observation{Kind: ObservedGone}, Running,
+			Running, "", false},
+		{"over", Instance{State: Terminated, Desired: Terminated}, Observation{Kind: ObservedRunning}, Terminated,
+			Terminated, "", false},
+		{"rebooted", Instance{State: Running, Desired: Running, Reboots: 2},
+			Observation{Kind: ObservedRebooted, Reboots: 2}, Running, Running, "", true},
+		{"rebooted, known", Instance{State: Running, Desired: Running, Reboots: 2, Rebooted: 2},
+			Observation{Kind: ObservedRebooted, Reboots: 2}, Running, Running, "", false},
 	} {
 		i := tc.i
 		changed := i.Observe(now, tc.s)
@@ -94,7 +117,8 @@ func TestProtectedInstancesStay(t *testing.T) {
 		t.Errorf("stop: %v", err)
 	}
 	i.NoTerminate = false
-	if _, err := i.Terminate(now, false); errs.ReasonOf(err) != OperationNotPermitted || !strings.Contains(err.Error(), "'disableApiStop'") {
+	if _, err := i.Terminate(now, false); errs.ReasonOf(err) != OperationNotPermitted || !strings.Contains(err.Error(),
+		"'disableApiStop'") {
 		t.Errorf("terminate what must not be stopped: %v", err)
 	}
 	if i.State != Running || i.Desired != Running {

@@ -133,11 +133,14 @@ func (s *Store) CheckHypervisor() error {
 	if why == "" {
 		return nil
 	}
-	return &errs.E{Kind: errs.Unavailable, Reason: Unavailable, Msg: fmt.Sprintf("This server runs no machines: %s.", why)}
+	return &errs.E{Kind: errs.Unavailable, Reason: Unavailable,
+		Msg: fmt.Sprintf("This server runs no machines: %s.", why)}
 }
 
 // UpdateVolumeOnHost changes a volume unless f returns false. It fails if the volume has another host than in observed.
-func (s *Store) UpdateVolumeOnHost(ctx context.Context, observed *Volume, f func(*Tx, *Volume) (bool, error)) (d *Volume, err error) {
+func (s *Store) UpdateVolumeOnHost(
+	ctx context.Context, observed *Volume, f func(*Tx, *Volume) (bool, error),
+) (d *Volume, err error) {
 	err = s.Update(ctx, "compute.UpdateVolumeOnHost", func(v kv.View, b *kv.Batch) (err error) {
 		var rev kv.Index
 		switch d, rev, err = GetVolume(v, observed.Account, observed.ID); {

@@ -33,7 +33,8 @@ type Tx struct {
 
 // Begin returns a transaction of an account that reads v and fills b. Call [Tx.Finish] before b is committed.
 func (s *Store) Begin(v kv.View, b *kv.Batch, account string) *Tx {
-	return &Tx{store: s, View: v, Batch: b, Now: time.Now(), Account: account, deltas: map[string]int64{}, limits: map[string]int64{}}
+	return &Tx{store: s, View: v, Batch: b, Now: time.Now(), Account: account, deltas: map[string]int64{},
+		limits: map[string]int64{}}
 }
 
 // Network returns the part of the commit that changes the network.
@@ -66,8 +67,8 @@ func (tx *Tx) PutInstance(before *Instance, rev kv.Index, after *Instance) error
 	return tx.updateHosts(before, after)
 }
 
-// PutOnce writes a row that several parts of a commit may ask for with the same value. The store refuses a batch that has a
-// row twice.
+// PutOnce writes a row that several parts of a commit may ask for with the same value. The store refuses a batch that
+// has a row twice.
 func (tx *Tx) PutOnce(row, value []byte) {
 	if !slices.ContainsFunc(tx.Batch.Ops, func(op kv.Op) bool { return bytes.Equal(op.Key, row) }) {
 		tx.Batch.Put(row, value)
@@ -118,7 +119,8 @@ func (tx *Tx) checkQuota() error {
 			return err
 		}
 		if have+n > tx.store.cfg.Quotas.Instances {
-			return errs.New(errs.Limit, InstanceLimit, "You have requested more instances (%d) than your current instance limit of %d allows.",
+			return errs.New(errs.Limit, InstanceLimit,
+				"You have requested more instances (%d) than your current instance limit of %d allows.",
 				have+n, tx.store.cfg.Quotas.Instances)
 		}
 	}
@@ -129,7 +131,9 @@ func (tx *Tx) checkQuota() error {
 			return err
 		}
 		if have+n > tx.store.cfg.Quotas.Volumes {
-			return errs.New(errs.Limit, VolumeLimit, "Maximum number of volumes (%d) exceeded: there are %d and %d more were asked for.", tx.store.cfg.Quotas.Volumes, have, n)
+			return errs.New(errs.Limit, VolumeLimit,
+				"Maximum number of volumes (%d) exceeded: there are %d and %d more were asked for.",
+				tx.store.cfg.Quotas.Volumes, have, n)
 		}
 	}
 	row = string(vcpusRow(tx.Account))
@@ -139,8 +143,9 @@ func (tx *Tx) checkQuota() error {
 			return err
 		}
 		if have+n > tx.store.cfg.Quotas.VCPUs {
-			return errs.New(errs.Limit, VCPULimit, "You have requested more vCPU capacity than your current vCPU limit of %d allows: "+
-				"%d are in use and %d more were asked for.", tx.store.cfg.Quotas.VCPUs, have, n)
+			return errs.New(errs.Limit, VCPULimit,
+				"You have requested more vCPU capacity than your current vCPU limit of %d allows: "+
+					"%d are in use and %d more were asked for.", tx.store.cfg.Quotas.VCPUs, have, n)
 		}
 	}
 	return nil

@@ -19,7 +19,8 @@ func TestVolumeGoesThroughTheStatesOfItsGroups(t *testing.T) {
 		{"a problem with a block", func() { d.AdvanceFill(10, "damaged") }, "none stalled idle true"},
 		{"finishing the fill", d.FinishFill, "none none idle false"},
 		{"a late report of the fill", func() { d.AdvanceFill(20, "damaged") }, "none none idle false"},
-		{"beginning a snapshot", func() { d.BeginSnapshot("s", records.Freeze{Group: []string{d.ID}}) }, "none none freezing true"},
+		{"beginning a snapshot", func() { d.BeginSnapshot("s", records.Freeze{Group: []string{d.ID}}) },
+			"none none freezing true"},
 		{"freezing another layer", func() { d.MarkFrozen(2) }, "none none freezing true"},
 		{"freezing the layer", func() { d.MarkFrozen(1) }, "none none uploading true"},
 		{"ending another snapshot", func() { d.EndSnapshot("other", true) }, "none none uploading true"},
@@ -33,7 +34,8 @@ func TestVolumeGoesThroughTheStatesOfItsGroups(t *testing.T) {
 		{"a promotion after a loss", func() { d.PromoteMirror(true) }, "syncing none idle true"},
 	} {
 		step.do()
-		if got := fmt.Sprintf("%s %s %s %t", d.MirrorState(), d.FillState(), d.LayerState(), d.HasWork()); got != step.want {
+		if got := fmt.Sprintf("%s %s %s %t", d.MirrorState(), d.FillState(), d.LayerState(),
+			d.HasWork()); got != step.want {
 			t.Fatalf("after %s the states are %q, want %q", step.what, got, step.want)
 		}
 	}

@@ -40,8 +40,8 @@ func (s *Store) OnPut(prefix string) controller.Source[controller.Singleton] {
 	return controller.OnPut(s.kv, prefix)
 }
 
-// WaitUntil reports whether done became true within the timeout. It calls done at once, after each commit that writes or
-// deletes a row that begins with prefix, and a moment after done has returned an error.
+// WaitUntil reports whether done became true within the timeout. It calls done at once, after each commit that writes
+// or deletes a row that begins with prefix, and a moment after done has returned an error.
 func (s *Store) WaitUntil(ctx context.Context, prefix string, timeout time.Duration, done func() (bool, error)) bool {
 	reached, err := done()
 	if reached && err == nil { // most calls need no watch

@@ -452,7 +452,7 @@ func (z *FastLaunch) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "a":
 			z.RequestedAt, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Asked")
+				err = msgp.WrapError(err, "RequestedAt")
 				return
 			}
 		case "s":
@@ -807,7 +807,7 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Further")
+				err = msgp.WrapError(err, "OtherAddresses")
 				return
 			}
 			if zb0003 > z26707251limitArrays {
@@ -822,7 +822,7 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.OtherAddresses {
 				z.OtherAddresses[za0002], bts, err = msgp.ReadStringBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Further", za0002)
+					err = msgp.WrapError(err, "OtherAddresses", za0002)
 					return
 				}
 			}
@@ -847,13 +847,13 @@ func (z *Host) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "dt":
 			z.DrainedAt, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Drained")
+				err = msgp.WrapError(err, "DrainedAt")
 				return
 			}
 		case "lt":
 			z.LostAt, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Lost")
+				err = msgp.WrapError(err, "LostAt")
 				return
 			}
 		default:
@@ -1846,7 +1846,7 @@ func (z *Import) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0002 uint32
 			zb0002, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "More")
+				err = msgp.WrapError(err, "OtherLocations")
 				return
 			}
 			if zb0002 > z26707251limitArrays {
@@ -1862,7 +1862,7 @@ func (z *Import) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				var zb0003 uint32
 				zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "More", za0001)
+					err = msgp.WrapError(err, "OtherLocations", za0001)
 					return
 				}
 				if zb0003 > z26707251limitMaps {
@@ -1873,32 +1873,32 @@ func (z *Import) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					zb0003--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
-						err = msgp.WrapError(err, "More", za0001)
+						err = msgp.WrapError(err, "OtherLocations", za0001)
 						return
 					}
 					switch msgp.UnsafeString(field) {
 					case "b":
 						z.OtherLocations[za0001].Bucket, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "More", za0001, "Bucket")
+							err = msgp.WrapError(err, "OtherLocations", za0001, "Bucket")
 							return
 						}
 					case "k":
 						z.OtherLocations[za0001].Key, bts, err = msgp.ReadStringBytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "More", za0001, "Key")
+							err = msgp.WrapError(err, "OtherLocations", za0001, "Key")
 							return
 						}
 					case "s":
 						z.OtherLocations[za0001].Size, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "More", za0001, "Size")
+							err = msgp.WrapError(err, "OtherLocations", za0001, "Size")
 							return
 						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
-							err = msgp.WrapError(err, "More", za0001)
+							err = msgp.WrapError(err, "OtherLocations", za0001)
 							return
 						}
 					}
@@ -2805,7 +2805,7 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "rr":
 			z.HasRun, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Ran")
+				err = msgp.WrapError(err, "HasRun")
 				return
 			}
 		case "rd":

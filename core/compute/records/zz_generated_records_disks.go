@@ -497,7 +497,7 @@ func (z *FastRestore) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "cr":
 			z.RequestedAt, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Asked")
+				err = msgp.WrapError(err, "RequestedAt")
 				return
 			}
 		case "en":
@@ -2861,7 +2861,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa2, 0x6d, 0x6f)
 		o, err = z.Modification.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "Change")
+			err = msgp.WrapError(err, "Modification")
 			return
 		}
 		if (zb0001Mask & 0x2000000000) == 0 { // if not omitted
@@ -2886,7 +2886,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 			for za0002 := range z.PendingSnapshots {
 				o, err = z.PendingSnapshots[za0002].MarshalMsg(o)
 				if err != nil {
-					err = msgp.WrapError(err, "Pending", za0002)
+					err = msgp.WrapError(err, "PendingSnapshots", za0002)
 					return
 				}
 			}
@@ -2895,7 +2895,7 @@ func (z *Volume) MarshalMsg(b []byte) (o []byte, err error) {
 		o = append(o, 0xa2, 0x6c, 0x61)
 		o, err = z.LastSnapshot.MarshalMsg(o)
 		if err != nil {
-			err = msgp.WrapError(err, "Last")
+			err = msgp.WrapError(err, "LastSnapshot")
 			return
 		}
 		if (zb0001Mask & 0x40000000000) == 0 { // if not omitted
@@ -3105,7 +3105,7 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "fa":
 			z.FastRestored, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Fast")
+				err = msgp.WrapError(err, "FastRestored")
 				return
 			}
 		case "fi":
@@ -3117,7 +3117,7 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "ra":
 			z.FillRate, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Rate")
+				err = msgp.WrapError(err, "FillRate")
 				return
 			}
 		case "fd":
@@ -3165,7 +3165,7 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 		case "mo":
 			bts, err = z.Modification.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Change")
+				err = msgp.WrapError(err, "Modification")
 				return
 			}
 		case "ly":
@@ -3190,7 +3190,7 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			var zb0003 uint32
 			zb0003, bts, err = msgp.ReadArrayHeaderBytes(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Pending")
+				err = msgp.WrapError(err, "PendingSnapshots")
 				return
 			}
 			if zb0003 > z77c66addlimitArrays {
@@ -3205,14 +3205,14 @@ func (z *Volume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			for za0002 := range z.PendingSnapshots {
 				bts, err = z.PendingSnapshots[za0002].UnmarshalMsg(bts)
 				if err != nil {
-					err = msgp.WrapError(err, "Pending", za0002)
+					err = msgp.WrapError(err, "PendingSnapshots", za0002)
 					return
 				}
 			}
 		case "la":
 			bts, err = z.LastSnapshot.UnmarshalMsg(bts)
 			if err != nil {
-				err = msgp.WrapError(err, "Last")
+				err = msgp.WrapError(err, "LastSnapshot")
 				return
 			}
 		case "um":

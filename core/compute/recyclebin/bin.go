@@ -39,7 +39,9 @@ func (x *Item) read(r records.Reader) (err error) {
 // List returns the resources of one kind that an account has in the Recycle Bin.
 func (s *Service) List(ctx context.Context, account string, kind ids.Kind) (all []Item, err error) {
 	err = s.store.View(ctx, func(v kv.View) error {
-		return records.Scan(v, records.RecycledPrefix+account+string(kind), func(_ []byte, stay *records.Recycled) error {
+		return records.Scan(v, records.RecycledPrefix+account+string(kind), func(
+			_ []byte, stay *records.Recycled,
+		) error {
 			all = append(all, Item{Recycled: *stay})
 			return all[len(all)-1].read(v)
 		})
@@ -48,7 +50,9 @@ func (s *Service) List(ctx context.Context, account string, kind ids.Kind) (all 
 }
 
 // leaveBin ends the stay of a resource in the Recycle Bin; f restores or removes it.
-func (s *Service) leaveBin(ctx context.Context, account, id string, f func(*records.Tx, *Item) error) (x Item, err error) {
+func (s *Service) leaveBin(
+	ctx context.Context, account, id string, f func(*records.Tx, *Item) error,
+) (x Item, err error) {
 	err = s.store.Update(ctx, "compute.leaveBin", func(v kv.View, b *kv.Batch) error {
 		row := records.RecycledRow(account, id)
 		val, err := v.Get(row)

@@ -23,11 +23,14 @@ const (
 func checkRule(r *records.Rule) error {
 	switch {
 	case r.Days < 1 || r.Days > maxRetention || r.Days > maxVolumeRetention && r.Kind == string(ids.Volume):
-		return errs.New(errs.Invalid, records.RuleInvalid, "Volumes are retained for 1 to %d days, snapshots and images for 1 to %d.", maxVolumeRetention, maxRetention)
+		return errs.New(errs.Invalid, records.RuleInvalid,
+			"Volumes are retained for 1 to %d days, snapshots and images for 1 to %d.", maxVolumeRetention,
+			maxRetention)
 	case len(r.Include) > 0 && len(r.Exclude) > 0:
 		return errs.New(errs.Invalid, records.RuleInvalid, "A rule cannot have both resource tags and exclusion tags.")
 	case len(r.Include)+len(r.Exclude) > 0 && r.CheckUnlocked() != nil:
-		return errs.New(errs.Invalid, records.RuleInvalid, "A rule with resource tags or exclusion tags cannot be locked.")
+		return errs.New(errs.Invalid, records.RuleInvalid,
+			"A rule with resource tags or exclusion tags cannot be locked.")
 	case len(r.Tags) > maxRuleTags:
 		return errs.New(errs.Limit, records.RuleLimit, "A rule has at most %d tags.", maxRuleTags)
 	}
@@ -58,7 +61,9 @@ func (s *Service) Rules(ctx context.Context, account string) (all []*records.Rul
 }
 
 // withRule commits what f decides from a rule.
-func (s *Service) withRule(ctx context.Context, account, id string, f func(*kv.Batch, *records.Rule) error) (r *records.Rule, err error) {
+func (s *Service) withRule(
+	ctx context.Context, account, id string, f func(*kv.Batch, *records.Rule) error,
+) (r *records.Rule, err error) {
 	err = s.store.Update(ctx, "compute.withRule", func(v kv.View, b *kv.Batch) error {
 		val, err := v.Get(records.RuleRow(account, id))
 		if errors.Is(err, kv.ErrNotFound) {
@@ -80,7 +85,9 @@ func (s *Service) Rule(ctx context.Context, account, id string) (*records.Rule, 
 }
 
 // ChangeRule changes a rule. What it has retained stays as long as it was to.
-func (s *Service) ChangeRule(ctx context.Context, account, id string, change func(*records.Rule) error) (*records.Rule, error) {
+func (s *Service) ChangeRule(
+	ctx context.Context, account, id string, change func(*records.Rule) error,
+) (*records.Rule, error) {
 	return s.withRule(ctx, account, id, func(b *kv.Batch, r *records.Rule) error {
 		if err := change(r); err != nil {
 			return err

@@ -22,15 +22,20 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 	if err := CheckAccounts(slices.Concat(to.Share, to.Unshare)); err != nil {
 		return err
 	}
-	_, err := s.changeSnapshot(ctx, "compute.ShareSnapshot", account, id, func(tx *records.Tx, p *records.Snapshot) error {
+	_, err := s.changeSnapshot(ctx, "compute.ShareSnapshot", account, id, func(
+		tx *records.Tx, p *records.Snapshot,
+	) error {
 		settings, _, err := records.GetSettings(tx.View, account)
 		switch public := to.Public != nil && *to.Public; {
 		case err != nil:
 			return err
 		case public && p.Key.Encrypted():
-			return errs.New(errs.Invalid, records.OperationNotPermitted, "Encrypted snapshots cannot be shared publicly")
+			return errs.New(errs.Invalid, records.OperationNotPermitted,
+				"Encrypted snapshots cannot be shared publicly")
 		case public && settings.BlockSnapshots != "":
-			return errs.New(errs.Invalid, records.OperationNotPermitted, "You can't publicly share this snapshot because block public access for snapshots is enabled for this account.")
+			return errs.New(errs.Invalid, records.OperationNotPermitted,
+				"You can't publicly share this snapshot because block public access for snapshots is enabled for "+
+					"this account.")
 		case len(to.Share) > 0 && p.Key.Encrypted():
 			if err := s.keys.CheckShareable(ctx, p); err != nil {
 				return err
@@ -44,7 +49,8 @@ func (s *Service) ShareSnapshot(ctx context.Context, account, id string, to Shar
 		p.Shared = slices.Compact(slices.Sorted(slices.Values(append(p.Shared, to.Share...))))
 		p.Shared = slices.DeleteFunc(p.Shared, func(a string) bool { return slices.Contains(to.Unshare, a) })
 		if len(p.Shared) > maxShared {
-			return errs.New(errs.Limit, "ResourceLimitExceeded", "A snapshot is shared with at most %d accounts.", maxShared)
+			return errs.New(errs.Limit, "ResourceLimitExceeded",
+				"A snapshot is shared with at most %d accounts.", maxShared)
 		}
 		return nil
 	})
@@ -59,11 +65,14 @@ const (
 )
 
 func snapshotLocked(p *records.Snapshot) error {
-	return errs.New(errs.Conflict, records.SnapshotLocked, "The snapshot %s is locked in %s mode until %s.", p.ID, p.Lock.Mode, records.Time(p.Lock.Expires).Format(time.RFC3339)).On(p.ID)
+	return errs.New(errs.Conflict, records.SnapshotLocked, "The snapshot %s is locked in %s mode until %s.", p.ID,
+		p.Lock.Mode, records.Time(p.Lock.Expires).Format(time.RFC3339)).On(p.ID)
 }
 
 // LockSnapshot locks a snapshot or changes its lock. requested has a Mode, either Days or Expires, and perhaps CoolOff.
-func (s *Service) LockSnapshot(ctx context.Context, account, id string, requested records.Lock) (*records.Snapshot, error) {
+func (s *Service) LockSnapshot(
+	ctx context.Context, account, id string, requested records.Lock,
+) (*records.Snapshot, error) {
 	switch {
 	case (requested.Days == 0) == (requested.Expires == 0):
 		return nil, records.InvalidCombinationf("Specify either LockDuration or ExpirationDate.")
@@ -84,7 +93,8 @@ func (s *Service) LockSnapshot(ctx context.Context, account, id string, requeste
 			return p.CheckReadable(tx.Now)
 		case left < day || left > maxLockDays*day:
 			return records.InvalidValuef("A lock lasts from 1 to %d days.", maxLockDays)
-		case p.Lock.State(tx.Now) == records.ComplianceMode && (l.Mode != records.ComplianceMode || l.CoolOff != 0 || l.Expires < p.Lock.Expires):
+		case p.Lock.State(tx.Now) == records.ComplianceMode &&
+			(l.Mode != records.ComplianceMode || l.CoolOff != 0 || l.Expires < p.Lock.Expires):
 			return snapshotLocked(p)
 		}
 		p.Lock = l
@@ -94,7 +104,9 @@ func (s *Service) LockSnapshot(ctx context.Context, account, id string, requeste
 
 // UnlockSnapshot removes a lock, unless it is a compliance lock past its cooling-off period.
 func (s *Service) UnlockSnapshot(ctx context.Context, account, id string) error {
-	_, err := s.changeSnapshot(ctx, "compute.UnlockSnapshot", account, id, func(tx *records.Tx, p *records.Snapshot) error {
+	_, err := s.changeSnapshot(ctx, "compute.UnlockSnapshot", account, id, func(
+		tx *records.Tx, p *records.Snapshot,
+	) error {
 		if p.Lock.State(tx.Now) == records.ComplianceMode {
 			return snapshotLocked(p)
 		}
@@ -106,7 +118,9 @@ func (s *Service) UnlockSnapshot(ctx context.Context, account, id string) error 
 
 // ArchiveSnapshot makes a snapshot unusable until it is restored. Its chunks stay where they are.
 func (s *Service) ArchiveSnapshot(ctx context.Context, account, id string) (*records.Snapshot, error) {
-	return s.changeSnapshot(ctx, "compute.ArchiveSnapshot", account, id, func(tx *records.Tx, p *records.Snapshot) error {
+	return s.changeSnapshot(ctx, "compute.ArchiveSnapshot", account, id, func(
+		tx *records.Tx, p *records.Snapshot,
+	) error {
 		if err := p.CheckReadable(tx.Now); err != nil {
 			return err
 		}
@@ -119,9 +133,12 @@ func (s *Service) ArchiveSnapshot(ctx context.Context, account, id string) (*rec
 // RestoreSnapshot makes an archived snapshot usable at once, for some days, or for good if days is nil.
 func (s *Service) RestoreSnapshot(ctx context.Context, account, id string, days *int) (*records.Snapshot, error) {
 	if days != nil && (*days < 1 || *days > maxRestore) {
-		return nil, records.InvalidValuef("Value (%d) for parameter temporaryRestoreDays is invalid. It must be between 1 and %d.", *days, maxRestore)
+		return nil, records.InvalidValuef("Value (%d) for parameter temporaryRestoreDays is invalid. It must be "+
+			"between 1 and %d.", *days, maxRestore)
 	}
-	return s.changeSnapshot(ctx, "compute.RestoreSnapshot", account, id, func(tx *records.Tx, p *records.Snapshot) error {
+	return s.changeSnapshot(ctx, "compute.RestoreSnapshot", account, id, func(
+		tx *records.Tx, p *records.Snapshot,
+	) error {
 		switch {
 		case p.Tier.Archived == 0:
 			return errs.New(errs.Conflict, records.WrongState, "The snapshot '%s' is not archived.", id).On(id)
@@ -139,7 +156,8 @@ func (s *Service) RestoreSnapshot(ctx context.Context, account, id string, days 
 func CheckAccounts(list []string) error {
 	for _, a := range list {
 		if len(a) != records.AccountIDLength || strings.Trim(a, "0123456789") != "" {
-			return errs.New(errs.Invalid, "InvalidAMIAttributeItemValue", "Invalid attribute item value \"%s\" for userId item type.", a)
+			return errs.New(errs.Invalid, "InvalidAMIAttributeItemValue",
+				"Invalid attribute item value \"%s\" for userId item type.", a)
 		}
 	}
 	return nil

@@ -41,10 +41,13 @@ type StartInput struct {
 }
 
 // StartSnapshot makes a pending snapshot that takes blocks. It begins with those of its parent.
-func (s *Service) StartSnapshot(ctx context.Context, who iam.Principal, in *StartInput) (p *records.Snapshot, err error) {
+func (s *Service) StartSnapshot(
+	ctx context.Context, who iam.Principal, in *StartInput,
+) (p *records.Snapshot, err error) {
 	switch {
 	case in.SizeGiB < 1 || in.SizeGiB > maxSnapshotGiB:
-		return nil, errs.New(errs.Invalid, records.InvalidSize, "The volume size must be between 1 and %d GiB.", maxSnapshotGiB)
+		return nil, errs.New(errs.Invalid, records.InvalidSize,
+			"The volume size must be between 1 and %d GiB.", maxSnapshotGiB)
 	case in.Timeout < minTimeout || in.Timeout > maxTimeout:
 		return nil, records.InvalidValuef("The timeout must be between %d and %d minutes.", minTimeout, maxTimeout)
 	}
@@ -69,7 +72,8 @@ func (s *Service) StartSnapshot(ctx context.Context, who iam.Principal, in *Star
 	case err != nil:
 		return nil, err
 	case repeated && p.Written == 0:
-		return nil, errs.New(errs.Conflict, records.WrongState, "The first request with this client token is under way or was interrupted.")
+		return nil, errs.New(errs.Conflict, records.WrongState,
+			"The first request with this client token is under way or was interrupted.")
 	case repeated:
 		return p, nil
 	}
@@ -86,15 +90,19 @@ func (s *Service) StartSnapshot(ctx context.Context, who iam.Principal, in *Star
 	return p, blockError(p.ID, err)
 }
 
-func (s *Service) startSnapshot(ctx context.Context, tx *records.Tx, who iam.Principal, in *StartInput) (p *records.Snapshot, err error) {
-	p = &records.Snapshot{ID: ids.New(ids.Snapshot), Description: in.Description, SizeGiB: in.SizeGiB, Parent: in.Parent, Timeout: in.Timeout}
+func (s *Service) startSnapshot(
+	ctx context.Context, tx *records.Tx, who iam.Principal, in *StartInput,
+) (p *records.Snapshot, err error) {
+	p = &records.Snapshot{ID: ids.New(ids.Snapshot), Description: in.Description, SizeGiB: in.SizeGiB,
+		Parent: in.Parent, Timeout: in.Timeout}
 	if in.Parent != "" {
 		from, err := tx.SourceSnapshot(in.Parent, nil)
 		if err != nil {
 			return nil, err
 		}
 		if from.SizeGiB > in.SizeGiB {
-			return nil, errs.New(errs.Invalid, records.InvalidSize, "The volume size must be at least that of the parent snapshot, %d GiB.", from.SizeGiB)
+			return nil, errs.New(errs.Invalid, records.InvalidSize,
+				"The volume size must be at least that of the parent snapshot, %d GiB.", from.SizeGiB)
 		}
 		if p.Disk = from.Disk; !from.IsImportedDisk() {
 			p.From = *from.Content()
@@ -113,7 +121,8 @@ func (s *Service) startSnapshot(ctx context.Context, tx *records.Tx, who iam.Pri
 func blockError(id string, err error) error {
 	switch {
 	case errors.Is(err, chunk.ErrNoMap), errors.Is(err, errEnded):
-		return errs.New(errs.Conflict, records.WrongState, "The snapshot '%s' was completed or deleted meanwhile.", id).On(id)
+		return errs.New(errs.Conflict, records.WrongState,
+			"The snapshot '%s' was completed or deleted meanwhile.", id).On(id)
 	case errors.Is(err, chunk.ErrDamaged):
 		return &errs.E{Kind: errs.Corrupt, Resource: id, Msg: records.Problem(err) + ".", Err: err}
 	}
@@ -124,7 +133,8 @@ func blockError(id string, err error) error {
 func (s *Service) writable(ctx context.Context, account, id string) (*records.Snapshot, error) {
 	p, err := s.Snapshot(ctx, account, id)
 	if err == nil && (p.Account != account || p.State != records.SnapshotPending || p.Written == 0) {
-		err = errs.New(errs.Conflict, records.WrongState, "The snapshot '%s' is not a pending snapshot that StartSnapshot made for this account.", id).On(id)
+		err = errs.New(errs.Conflict, records.WrongState,
+			"The snapshot '%s' is not a pending snapshot that StartSnapshot made for this account.", id).On(id)
 	}
 	return p, err
 }
@@ -136,15 +146,19 @@ func (s *Service) readable(ctx context.Context, account, id string) (*records.Sn
 	case err != nil:
 		return nil, err
 	case p.IsImportedDisk():
-		return nil, errs.New(errs.Conflict, records.WrongState, "The snapshot '%s' is the disk of an imported image. Copy it to read its blocks.", id).On(id)
+		return nil, errs.New(errs.Conflict, records.WrongState,
+			"The snapshot '%s' is the disk of an imported image. Copy it to read its blocks.", id).On(id)
 	}
 	return p, p.CheckReadable(time.Now())
 }
 
 // blockKey returns the key for a block of a snapshot, if there is such a block and who may use the key.
-func (s *Service) blockKey(ctx context.Context, who iam.Principal, p *records.Snapshot, index int64) (chunk.Key, error) {
+func (s *Service) blockKey(
+	ctx context.Context, who iam.Principal, p *records.Snapshot, index int64,
+) (chunk.Key, error) {
 	if blocks := int64(p.SizeGiB) << 30 / chunk.Size; index < 0 || index >= blocks {
-		return chunk.Key{}, errs.New(errs.Invalid, records.InvalidBlock, "The block index must be between 0 and %d.", blocks-1)
+		return chunk.Key{}, errs.New(errs.Invalid, records.InvalidBlock,
+			"The block index must be between 0 and %d.", blocks-1)
 	}
 	if err := s.keys.MayDecrypt(ctx, who, &p.Key); err != nil {
 		return chunk.Key{}, err
@@ -153,9 +167,12 @@ func (s *Service) blockKey(ctx context.Context, who iam.Principal, p *records.Sn
 }
 
 // PutBlock writes a block whose SHA-256 hash is sum to a snapshot of StartSnapshot. progress is in percent.
-func (s *Service) PutBlock(ctx context.Context, who iam.Principal, id string, block chunk.Block, sum []byte, progress int) error {
+func (s *Service) PutBlock(
+	ctx context.Context, who iam.Principal, id string, block chunk.Block, sum []byte, progress int,
+) error {
 	if len(block.Data) != chunk.Size {
-		return errs.New(errs.Invalid, records.InvalidBlock, "A block has %d bytes, not %d.", chunk.Size, len(block.Data))
+		return errs.New(errs.Invalid, records.InvalidBlock,
+			"A block has %d bytes, not %d.", chunk.Size, len(block.Data))
 	}
 	if have := sha256.Sum256(block.Data); !bytes.Equal(have[:], sum) {
 		return errs.New(errs.Invalid, records.InvalidBlock, "The checksum does not match the data of the block.")
@@ -178,7 +195,8 @@ func (s *Service) PutBlock(ctx context.Context, who iam.Principal, id string, bl
 		}
 		b.IfRevision(records.SnapshotRow(id), rev)
 		b.Put(keys.AppendUint64([]byte(records.BlockSumPrefix+id), uint64(block.Index)), sum)
-		if progress > p.Progress || time.Since(records.Time(p.Written)) > time.Minute { // seldom, so that writers do not conflict
+		// Seldom, so that writers do not conflict.
+		if progress > p.Progress || time.Since(records.Time(p.Written)) > time.Minute {
 			p.Progress, p.Written = max(p.Progress, progress), records.Millis(time.Now())
 			b.Put(records.SnapshotRow(id), records.Schema.Encode(p))
 		}
@@ -186,8 +204,8 @@ func (s *Service) PutBlock(ctx context.Context, who iam.Principal, id string, bl
 	}))
 }
 
-// CompleteSnapshot completes a snapshot of StartSnapshot if count different blocks were put, and if sum, unless it is nil,
-// is the SHA-256 hash of their hashes in the order of their indexes. It does nothing if the snapshot is completed.
+// CompleteSnapshot completes a snapshot of StartSnapshot if count different blocks were put, and if sum, unless it is
+// nil, is the SHA-256 hash of their hashes in the order of their indexes. It does nothing if the snapshot is completed.
 func (s *Service) CompleteSnapshot(ctx context.Context, account, id string, count int, sum []byte) error {
 	if p, err := s.writable(ctx, account, id); err != nil {
 		if p != nil && p.Account == account && p.Timeout > 0 && p.State == records.SnapshotCompleted {
@@ -215,9 +233,11 @@ func (s *Service) CompleteSnapshot(ctx context.Context, account, id string, coun
 	return blockError(id, s.completeSnapshot(ctx, id))
 }
 
-// ListBlocks returns the snapshot second and at most limit of its blocks, from an index on, that differ from those of the
-// snapshot first. An empty first stands for zeros.
-func (s *Service) ListBlocks(ctx context.Context, account, first, second string, from int64, limit int) (*records.Snapshot, []chunk.Change, error) {
+// ListBlocks returns the snapshot second and at most limit of its blocks, from an index on, that differ from those of
+// the snapshot first. An empty first stands for zeros.
+func (s *Service) ListBlocks(
+	ctx context.Context, account, first, second string, from int64, limit int,
+) (*records.Snapshot, []chunk.Change, error) {
 	p, err := s.readable(ctx, account, second)
 	if err != nil {
 		return nil, nil, err
@@ -228,7 +248,8 @@ func (s *Service) ListBlocks(ctx context.Context, account, first, second string,
 			return nil, nil, err
 		}
 		if other.Account != p.Account || other.Key.For != p.Key.For {
-			return nil, nil, errs.New(errs.Invalid, records.UnrelatedSnapshots, "The snapshots '%s' and '%s' have different owners or data keys.", first, second)
+			return nil, nil, errs.New(errs.Invalid, records.UnrelatedSnapshots,
+				"The snapshots '%s' and '%s' have different owners or data keys.", first, second)
 		}
 	}
 	var all []chunk.Change

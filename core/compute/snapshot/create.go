@@ -35,7 +35,9 @@ type CreateInput struct {
 
 // CreateSnapshots makes snapshots of volumes. They hold what the volumes held at one instant during the call, and are
 // pending until their blocks are stored.
-func (s *Service) CreateSnapshots(ctx context.Context, account string, in *CreateInput) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
+func (s *Service) CreateSnapshots(
+	ctx context.Context, account string, in *CreateInput,
+) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
 	err = s.CommitAndFreeze(ctx, "compute.CreateSnapshots", account, func(tx *records.Tx) ([]*records.Snapshot, error) {
 		group, err := in.volumes(tx)
 		if err != nil {
@@ -82,7 +84,8 @@ func (in *CreateInput) volumes(tx *records.Tx) (group []string, err error) {
 		}
 	}
 	if len(group) == 0 {
-		return nil, records.InvalidValuef("The request leaves no volume of the instance '%s' to make a snapshot of.", i.ID)
+		return nil, records.InvalidValuef("The request leaves no volume of the instance '%s' to make a snapshot of.",
+			i.ID)
 	}
 	return group, nil
 }
@@ -100,17 +103,22 @@ func AddFreeze(tx *records.Tx, p *records.Snapshot, f records.Freeze, tagged tag
 	case d.MultiAttach && d.Instance != "":
 		return records.Unsupportedf("The Multi-Attach volume '%s' must be detached for a snapshot.", d.ID)
 	case d.LayerState() == records.LayersFreezing:
-		return errs.New(errs.Limit, records.SnapshotRate, "The maximum per volume CreateSnapshot request rate has been exceeded. Use an increasing or variable sleep interval between requests.")
+		return errs.New(errs.Limit, records.SnapshotRate,
+			"The maximum per volume CreateSnapshot request rate has been exceeded. Use an increasing or variable "+
+				"sleep interval between requests.")
 	case len(d.PendingSnapshots) >= maxPending:
-		return errs.New(errs.Limit, records.PendingSnapshotLimit, "Maximum allowed in-progress snapshots for a single volume exceeded.")
+		return errs.New(errs.Limit, records.PendingSnapshotLimit,
+			"Maximum allowed in-progress snapshots for a single volume exceeded.")
 	}
 	if d.Instance != "" {
 		i, rev, err := records.GetInstance(tx.View, tx.Account, d.Instance)
 		if err != nil {
 			return err
 		}
-		if disk := i.Attachment(d.ID); i.Desired == records.Terminated && disk != nil && disk.Delete { // its files may be gone already
-			return errs.New(errs.Conflict, records.WrongState, "The volume '%s' is being deleted with instance '%s'", d.ID, i.ID).On(d.ID)
+		// Its files may be gone already.
+		if disk := i.Attachment(d.ID); i.Desired == records.Terminated && disk != nil && disk.Delete {
+			return errs.New(errs.Conflict, records.WrongState,
+				"The volume '%s' is being deleted with instance '%s'", d.ID, i.ID).On(d.ID)
 		}
 		if i.MoveTo != "" || i.Host != d.Host {
 			return records.VolumeMovingError(d)
@@ -123,9 +131,12 @@ func AddFreeze(tx *records.Tx, p *records.Snapshot, f records.Freeze, tagged tag
 	return tx.AddSnapshot(p, tagged)
 }
 
-// CommitAndFreeze commits a change that makes snapshots of volumes, and waits until the host has frozen those that decide returns.
-// Callers thaw their file systems when the call returns, so a snapshot that is not frozen by then fails.
-func (s *Service) CommitAndFreeze(ctx context.Context, op, account string, decide func(*records.Tx) ([]*records.Snapshot, error)) (err error) {
+// CommitAndFreeze commits a change that makes snapshots of volumes, and waits until the host has frozen those that
+// decide returns. Callers thaw their file systems when the call returns, so a snapshot that is not frozen by then
+// fails.
+func (s *Service) CommitAndFreeze(
+	ctx context.Context, op, account string, decide func(*records.Tx) ([]*records.Snapshot, error),
+) (err error) {
 	if err := s.store.CheckHypervisor(); err != nil {
 		return err
 	}
@@ -190,12 +201,15 @@ func (s *Service) CopySnapshot(ctx context.Context, who iam.Principal, in *CopyI
 }
 
 // AddCopy adds a pending copy of a snapshot to a transaction. image is the image that the copy is for, if any.
-func (s *Service) AddCopy(ctx context.Context, tx *records.Tx, who iam.Principal, in *CopyInput, image string) (*records.Snapshot, error) {
+func (s *Service) AddCopy(
+	ctx context.Context, tx *records.Tx, who iam.Principal, in *CopyInput, image string,
+) (*records.Snapshot, error) {
 	from, err := tx.SourceSnapshot(in.Source, nil)
 	if err != nil {
 		return nil, err
 	}
-	p := &records.Snapshot{ID: ids.New(ids.Snapshot), Image: image, Description: in.Description, SizeGiB: from.SizeGiB, Disk: from.Disk}
+	p := &records.Snapshot{ID: ids.New(ids.Snapshot), Image: image, Description: in.Description, SizeGiB: from.SizeGiB,
+		Disk: from.Disk}
 	if !from.IsImportedDisk() {
 		p.From = *from.Content()
 	}

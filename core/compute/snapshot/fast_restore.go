@@ -15,17 +15,23 @@ import (
 const maxFastRestores = 5
 
 // SetFastRestore enables or disables fast restore of a snapshot in a zone.
-func (s *Service) SetFastRestore(ctx context.Context, account, id, zone string, on bool) (f *records.FastRestore, err error) {
+func (s *Service) SetFastRestore(
+	ctx context.Context, account, id, zone string, on bool,
+) (f *records.FastRestore, err error) {
 	if err := s.store.CheckHypervisor(); err != nil {
 		return nil, err
 	}
 	if s.store.Network().ZoneID(zone) == "" {
 		return nil, records.InvalidValuef("Invalid availability zone: [%.64s]", zone)
 	}
-	_, err = s.changeSnapshot(ctx, "compute.SetFastRestore", account, id, func(tx *records.Tx, p *records.Snapshot) error {
+	_, err = s.changeSnapshot(ctx, "compute.SetFastRestore", account, id, func(
+		tx *records.Tx, p *records.Snapshot,
+	) error {
 		f = &records.FastRestore{From: *p.Content(), Zone: zone, RequestedAt: records.Millis(tx.Now)}
 		snapshots := map[string]bool{id: true}
-		err := records.Scan(tx.View, records.FastRestorePrefix+account, func(_ []byte, have *records.FastRestore) error {
+		err := records.Scan(tx.View, records.FastRestorePrefix+account, func(
+			_ []byte, have *records.FastRestore,
+		) error {
 			if snapshots[have.From.Snapshot] = true; have.From.Snapshot == id && have.Zone == zone {
 				f = have
 			}
@@ -40,9 +46,11 @@ func (s *Service) SetFastRestore(ctx context.Context, account, id, zone string, 
 		case f.Host != "":
 			return nil
 		case p.Key.Encrypted():
-			return records.Unsupportedf("Fast snapshot restore is not built for encrypted snapshots. Their volumes can be used while they initialize.")
+			return records.Unsupportedf("Fast snapshot restore is not built for encrypted snapshots. Their volumes " +
+				"can be used while they initialize.")
 		case len(snapshots) > maxFastRestores:
-			return errs.New(errs.Limit, "ResourceLimitExceeded", "An account has fast restore for at most %d snapshots.", maxFastRestores)
+			return errs.New(errs.Limit, "ResourceLimitExceeded",
+				"An account has fast restore for at most %d snapshots.", maxFastRestores)
 		}
 		if f.Host, err = placement.VolumeHost(tx, zone); err != nil {
 			return err

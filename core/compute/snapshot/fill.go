@@ -213,7 +213,8 @@ func (s *Service) FreeChunks(ctx context.Context) error {
 	return errors.Join(err, s.chunks.Collect(ctx))
 }
 
-// updateImageState makes the image of a snapshot that has ended fail with it, or makes it available if it waits for no other.
+// updateImageState makes the image of a snapshot that has ended fail with it, or makes it available if it waits for no
+// other.
 func updateImageState(tx *records.Tx, p *records.Snapshot) error {
 	img, rev, err := records.GetImage(tx.View, p.Image)
 	if err != nil || img.State != records.ImagePending {

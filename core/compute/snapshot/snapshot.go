@@ -21,7 +21,9 @@ func (s *Service) Snapshot(ctx context.Context, account, id string) (p *records.
 }
 
 // Snapshots returns the snapshots that an account may see, and the tags that this account gave them.
-func (s *Service) Snapshots(ctx context.Context, account string) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
+func (s *Service) Snapshots(
+	ctx context.Context, account string,
+) (all []*records.Snapshot, tagged map[string]tags.Set, err error) {
 	err = s.store.View(ctx, func(v kv.View) (err error) {
 		add := func(_ []byte, p *records.Snapshot) error {
 			if p == nil {
@@ -34,7 +36,11 @@ func (s *Service) Snapshots(ctx context.Context, account string) (all []*records
 			return err
 		}
 		tagged, err = tags.All(v, account, string(ids.Snapshot)+"-")
-		return errors.Join(err, records.Scan(v, records.SnapshotPrefix, add), records.Scan(v, records.ImagePrefix, func(_ []byte, img *records.Image) error { return add(nil, img.ImportedSnapshot()) }))
+		return errors.Join(err, records.Scan(v, records.SnapshotPrefix, add), records.Scan(v, records.ImagePrefix, func(
+			_ []byte, img *records.Image,
+		) error {
+			return add(nil, img.ImportedSnapshot())
+		}))
 	})
 	return all, tagged, controlstore.Failed("compute.Snapshots", err)
 }
@@ -50,7 +56,9 @@ func checkUnused(tx *records.Tx, id string, counts func(*records.Image) bool) er
 }
 
 // changeSnapshot changes a snapshot of an account.
-func (s *Service) changeSnapshot(ctx context.Context, op, account, id string, f func(*records.Tx, *records.Snapshot) error) (p *records.Snapshot, err error) {
+func (s *Service) changeSnapshot(
+	ctx context.Context, op, account, id string, f func(*records.Tx, *records.Snapshot) error,
+) (p *records.Snapshot, err error) {
 	err = s.store.Update(ctx, op, func(v kv.View, b *kv.Batch) (err error) {
 		tx := s.store.Begin(v, b, account)
 		var rev kv.Index

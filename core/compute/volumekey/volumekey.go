@@ -23,7 +23,9 @@ type Encryption struct {
 
 // NewKey returns a data key for the volume or snapshot id, or none if neither the request, the source nor the account's
 // settings ask for encryption.
-func (s *Service) NewKey(ctx context.Context, r records.Reader, who iam.Principal, id string, e Encryption, source *records.Content) (records.SealedKey, error) {
+func (s *Service) NewKey(
+	ctx context.Context, r records.Reader, who iam.Principal, id string, e Encryption, source *records.Content,
+) (records.SealedKey, error) {
 	settings, _, err := records.GetSettings(r, who.AccountID)
 	if err != nil {
 		return records.SealedKey{}, err
@@ -32,10 +34,14 @@ func (s *Service) NewKey(ctx context.Context, r records.Reader, who iam.Principa
 }
 
 // NewKeyWithSettings is NewKey for a caller that has the settings.
-func (s *Service) NewKeyWithSettings(ctx context.Context, settings *records.Settings, who iam.Principal, id string, e Encryption, source *records.Content) (_ records.SealedKey, err error) {
+func (s *Service) NewKeyWithSettings(
+	ctx context.Context, settings *records.Settings, who iam.Principal, id string, e Encryption,
+	source *records.Content,
+) (_ records.SealedKey, err error) {
 	if !e.On && !settings.Encrypt && !source.Key.Encrypted() {
 		if e.Key != "" {
-			err = errs.New(errs.Invalid, records.ParameterDependency, "The parameter KmsKeyId requires the parameter Encrypted to be set.")
+			err = errs.New(errs.Invalid, records.ParameterDependency,
+				"The parameter KmsKeyId requires the parameter Encrypted to be set.")
 		}
 		return records.SealedKey{}, err
 	}
@@ -69,10 +75,12 @@ func (s *Service) MayDecrypt(ctx context.Context, who iam.Principal, k *records.
 func (s *Service) useKey(ctx context.Context, who iam.Principal, name, action, id string) (kms.Key, error) {
 	key, err := s.kms.Resolve(ctx, who.AccountID, name)
 	if err == nil {
-		err = key.AuthorizeService(ctx, s.iam.Authorize, kms.Use{Principal: &who, Action: action, Via: "ec2", Context: map[string]string{"aws:ebs:id": id}})
+		err = key.AuthorizeService(ctx, s.iam.Authorize,
+			kms.Use{Principal: &who, Action: action, Via: "ec2", Context: map[string]string{"aws:ebs:id": id}})
 	}
 	if kms.Foreign(who.AccountID, name) && (errs.ReasonOf(err) == kms.NotFound || errs.KindOf(err) == errs.Denied) {
-		err = &errs.E{Kind: errs.Denied, Msg: "The caller is not allowed to use the KMS key.", Err: err} // nobody learns which keys another account has
+		// Nobody learns which keys another account has.
+		err = &errs.E{Kind: errs.Denied, Msg: "The caller is not allowed to use the KMS key.", Err: err}
 	}
 	return key, keyError(err)
 }
@@ -118,7 +126,8 @@ func (s *Service) CheckShareable(ctx context.Context, p *records.Snapshot) error
 		return keyError(err)
 	}
 	if key.Managed {
-		return errs.New(errs.Invalid, records.OperationNotPermitted, "Encrypted snapshots with EBS default key cannot be shared")
+		return errs.New(errs.Invalid, records.OperationNotPermitted,
+			"Encrypted snapshots with EBS default key cannot be shared")
 	}
 	return nil
 }
