@@ -55,7 +55,7 @@ func TestActions(t *testing.T) {
 	}
 	c.runFile("actions.txt")
 	called := string(must(os.ReadFile("testdata/actions.txt")))
-	for line := range strings.Lines(string(must(os.ReadFile("../../iamapi/model/actions.txt")))) {
+	for line := range strings.Lines(string(must(os.ReadFile("../../awsapi/iam/model/actions.txt")))) {
 		if line[0] != '#' && !regexp.MustCompile(`(?m)^\w+ `+strings.TrimSpace(line)+`\b`).MatchString(called) {
 			t.Errorf("testdata/actions.txt does not call %s", line)
 		}
