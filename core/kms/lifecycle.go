@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -93,19 +94,20 @@ func (s *Service) CancelDeletion(ctx context.Context, of Key) error {
 	})
 }
 
-// maintainHourly waits before its first pass too. So there is time to cancel a deletion after a restore of an old backup, and
-// for a wrong clock to be set.
-func (s *Service) maintainHourly(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(time.Hour):
-		}
-		if err := s.Maintain(ctx, time.Now()); err != nil && ctx.Err() == nil {
-			s.log.Error("keys that are due cannot be rotated or deleted", "err", err)
-		}
+// maintainHourly runs Maintain every hour until ctx is done. It also waits an hour before the first pass. That leaves time
+// to cancel a deletion after the restore of an old backup, and to correct a wrong clock.
+func (s *Service) maintainHourly(ctx context.Context, metrics *controller.Metrics) {
+	select {
+	case <-ctx.Done():
+		return
+	case <-time.After(time.Hour):
 	}
+	controller.New(controller.Config[controller.Singleton]{
+		Name:       "kms-maintenance",
+		Reconcile:  controller.Job(func(ctx context.Context) error { return s.Maintain(ctx, time.Now()) }),
+		Sources:    []controller.Source[controller.Singleton]{controller.Every(time.Hour)},
+		MinBackoff: time.Minute, MaxBackoff: time.Hour, Logger: s.log, Metrics: metrics,
+	}).Run(ctx)
 }
 
 // Maintain deletes and rotates the keys that are due at the given time. The Service calls it every hour.

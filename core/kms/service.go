@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/iam/policy"
@@ -44,6 +45,8 @@ type Config struct {
 	Sealer *iam.Sealer
 	Region string       // for ARNs; "" means us-east-1
 	Logger *slog.Logger // nil discards the log
+
+	Controllers *controller.Metrics // nil counts nothing
 }
 
 // Service keeps the keys. It is safe for concurrent use. Close it before its store.
@@ -85,7 +88,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
 	s.done.Go(func() { controlstore.Invalidate(background, s.store, s.log, s.drop, s.changed) })
-	s.done.Go(func() { s.maintainHourly(background) })
+	s.done.Go(func() { s.maintainHourly(background, c.Controllers) })
 	return s, nil
 }
 

@@ -34,7 +34,7 @@ var layers = map[string][]string{
 	"core/iam/oidc":     {"core/errs"},
 	"core/iam":          {"core/errs", "core/iam/oidc", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
 	"core/network":      {"netfw/constraint", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "core/controlstore", "storage/kv"},
-	"core/kms":          {"core/errs", "core/iam", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
+	"core/kms":          {"core/controller", "core/errs", "core/iam", "core/iam/policy", "core/controlstore", "storage/kv", "storage/keys"},
 	"core/object":       {"core/object/...", "core/controller", "core/errs", "core/checksum/...", "core/compat", "core/iam", "core/kms", "core/iam/policy", "core/controlstore", "storage/blob", "storage/blobref", "storage/blobpool", "storage/keys", "storage/kv"},
 	"core/chunk":        {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
 	"core/schedule":     {},

@@ -216,7 +216,7 @@ func (s *Server) openDevices(ctx context.Context) (err error) {
 }
 
 func (s *Server) openKeys(ctx context.Context) (err error) {
-	s.keys, err = kms.Open(ctx, kms.Config{Store: s.store, Sealer: s.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms")})
+	s.keys, err = kms.Open(ctx, kms.Config{Store: s.store, Sealer: s.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms"), Controllers: &s.controllers})
 	if err != nil {
 		return err
 	}
