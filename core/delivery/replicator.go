@@ -52,7 +52,7 @@ func (r *Replicator) Knows(ctx context.Context, to replication.RemoteBucket) (bo
 
 // place is the location of a replica: a client, a bucket and a key.
 type place struct {
-	*minio.Client
+	client      *minio.Client
 	bucket, key string
 }
 
@@ -121,14 +121,14 @@ func (r *Replicator) PutReplica(ctx context.Context, to replication.RemoteBucket
 	if o.Size > partSize {
 		options.PartSize = uint64(max(partSize, (o.Size/object.MaxParts + 1)))
 	}
-	_, err = at.PutObject(ctx, at.bucket, at.key, o.Body, o.Size, options)
+	_, err = at.client.PutObject(ctx, at.bucket, at.key, o.Body, o.Size, options)
 	return refusal(err)
 }
 
 // putParts uploads an object with the part sizes of the original. So the replica has the ETag of the original, unless one
 // of the two is encrypted with a KMS key.
 func putParts(ctx context.Context, at place, o *replication.Replica, options minio.PutObjectOptions) (err error) {
-	c := minio.Core{Client: at.Client}
+	c := minio.Core{Client: at.client}
 	id, err := c.NewMultipartUpload(ctx, at.bucket, at.key, options)
 	if err != nil {
 		return err
@@ -159,7 +159,7 @@ func (r *Replicator) TagReplica(ctx context.Context, to replication.RemoteBucket
 		return err
 	}
 	if len(list) == 0 {
-		return refusal(at.RemoveObjectTagging(ctx, at.bucket, at.key, minio.RemoveObjectTaggingOptions{}))
+		return refusal(at.client.RemoveObjectTagging(ctx, at.bucket, at.key, minio.RemoveObjectTaggingOptions{}))
 	}
 	set := map[string]string{}
 	for _, t := range list {
@@ -169,7 +169,7 @@ func (r *Replicator) TagReplica(ctx context.Context, to replication.RemoteBucket
 	if err != nil {
 		return fmt.Errorf("%w: %w", replication.ErrRefused, err)
 	}
-	return refusal(at.PutObjectTagging(ctx, at.bucket, at.key, t, minio.PutObjectTaggingOptions{}))
+	return refusal(at.client.PutObjectTagging(ctx, at.bucket, at.key, t, minio.PutObjectTaggingOptions{}))
 }
 
 // AnnotateReplica stores an annotation of a replica. A server that does not support annotations would treat the request as
@@ -182,7 +182,7 @@ func (r *Replicator) AnnotateReplica(ctx context.Context, to replication.RemoteB
 	}
 	send := func(method string, query url.Values, body io.Reader, size int64) (*http.Response, error) {
 		query.Set("annotation", "")
-		u, err := at.Presign(ctx, method, at.bucket, at.key, time.Hour, query)
+		u, err := at.client.Presign(ctx, method, at.bucket, at.key, time.Hour, query)
 		if err != nil {
 			return nil, err
 		}
@@ -232,7 +232,7 @@ func (r *Replicator) DeleteReplica(ctx context.Context, to replication.RemoteBuc
 	if err != nil {
 		return err
 	}
-	return refusal(at.RemoveObject(ctx, at.bucket, at.key, minio.RemoveObjectOptions{}))
+	return refusal(at.client.RemoveObject(ctx, at.bucket, at.key, minio.RemoveObjectOptions{}))
 }
 
 // refusal wraps replication.ErrRefused around errors that another try would not resolve, and returns other errors unchanged.
