@@ -33,7 +33,7 @@ func retired(name string) action {
 // computeActions returns the actions for instances and images.
 func (s *Server) computeActions() []action {
 	return []action{
-		withTemplates(handle("RunInstances", s.runInstances)).partly("no IPv6 or spot"),
+		handle("RunInstances", s.runInstances).authorizedByCore().partly("no IPv6 or spot"),
 		handle("DescribeInstances", s.describeInstances),
 		handle("CreatePlacementGroup", s.createPlacementGroup).partly("cluster, spread and partition; a host counts as a rack"),
 		handle("DeletePlacementGroup", s.deletePlacementGroup),

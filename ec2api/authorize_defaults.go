@@ -11,15 +11,15 @@ import (
 // past a policy.
 func (s *Server) impliedResources(ctx context.Context, c *Call, add func(kind, id string)) error {
 	switch c.Action {
-	case "RunInstances":
-		s.launchDefaults(c, add)
 	case "CreateSnapshots":
 		return s.snapshotVolumes(ctx, c, add)
 	case "CreateSecurityGroup":
-		s.ofVPC(c, func(id string) { add("vpc", id) })
+		if id := s.requestedVPC(c); id != "" {
+			add("vpc", id)
+		}
 	case "CreateNetworkInterface":
 		if c.first("SecurityGroupId.*") == "" {
-			s.addDefaultGroup(s.requestedSubnet(c, ""), add)
+			s.addDefaultGroup(s.requestedSubnet(c), add)
 		}
 	case "DetachVolume":
 		if c.first("InstanceId") != "" || c.first("VolumeId") == "" {
@@ -46,24 +46,6 @@ func (c *Call) first(params ...string) string {
 	return ""
 }
 
-// launchDefaults adds the subnet of each new interface of a launch, and the default security group of those without one.
-func (s *Server) launchDefaults(c *Call, add func(kind, id string)) {
-	prefixes := memberPrefixes(c, "NetworkInterface.")
-	if len(prefixes) == 0 {
-		prefixes = []string{""}
-	}
-	for _, prefix := range prefixes {
-		sub := s.requestedSubnet(c, prefix)
-		if sub == nil || c.first(prefix+"NetworkInterfaceId") != "" {
-			continue
-		}
-		add("subnet", sub.ID)
-		if c.first(prefix+"SecurityGroupId.*", "SecurityGroupId.*", "SecurityGroup.*") == "" {
-			s.addDefaultGroup(sub, add)
-		}
-	}
-}
-
 func (s *Server) addDefaultGroup(sub *network.Subnet, add func(kind, id string)) {
 	if sub == nil {
 		return
@@ -73,45 +55,29 @@ func (s *Server) addDefaultGroup(sub *network.Subnet, add func(kind, id string))
 	}
 }
 
-// requestedSubnet returns the account's subnet for the interface whose parameters begin with prefix, or nil.
-func (s *Server) requestedSubnet(c *Call, prefix string) *network.Subnet {
-	id := c.first(prefix+"SubnetId", "SubnetId")
-	if n := s.network.Interface(c.first(prefix + "NetworkInterfaceId")); n != nil {
-		id = n.Subnet
-	}
-	if sub := s.network.Subnet(id); sub != nil && sub.Account == c.Account() {
+// requestedSubnet returns the account's subnet that the request names, or nil.
+func (s *Server) requestedSubnet(c *Call) *network.Subnet {
+	if sub := s.network.Subnet(c.first("SubnetId")); sub != nil && sub.Account == c.Account() {
 		return sub
 	}
-	if id != "" || c.Action != "RunInstances" {
-		return nil
-	}
-	sub, _ := s.network.DefaultSubnet(c.Account(), s.requestedZone(c)) // the launch reports the error
-	return sub
+	return nil
 }
 
-// requestedZone returns the Availability Zone that a request specifies by name or by ID, or gets without a subnet, or "".
+// requestedZone returns the Availability Zone that a request specifies by name or by ID, or the default of CreateSubnet.
 func (s *Server) requestedZone(c *Call) string {
-	name, id := c.first("Placement.AvailabilityZone", "AvailabilityZone"), c.first("Placement.AvailabilityZoneId", "AvailabilityZoneId")
+	name, id := c.first("AvailabilityZone"), c.first("AvailabilityZoneId")
 	if name == "" && id == "" && c.Action != "CreateSubnet" {
-		return c.zone
+		return ""
 	}
 	z, _ := s.network.Zone(name, id) // the handler reports the error
 	return cmp.Or(z.Name, name)
 }
 
-// placementZone returns the Availability Zone in which a request creates resources, or "".
-func (s *Server) placementZone(c *Call) string {
-	if sub := s.requestedSubnet(c, "NetworkInterface.*."); sub != nil {
-		return sub.Zone
+// requestedVPC returns the VPC in which the request creates a resource, or "".
+func (s *Server) requestedVPC(c *Call) string {
+	id := c.first("VpcId")
+	if v := s.network.DefaultVPC(c.Account()); id == "" && v != nil && c.Action == "CreateSecurityGroup" {
+		return v.ID
 	}
-	return s.requestedZone(c)
-}
-
-// ofVPC calls vpc with the VPC in which the request creates a resource.
-func (s *Server) ofVPC(c *Call, vpc func(string)) {
-	if id := c.first("VpcId"); id != "" {
-		vpc(id)
-	} else if v := s.network.DefaultVPC(c.Account()); v != nil && c.Action == "CreateSecurityGroup" {
-		vpc(v.ID)
-	}
+	return id
 }

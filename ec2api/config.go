@@ -9,8 +9,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/recyclebin"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/core/keypair"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -19,6 +21,8 @@ import (
 // Config holds what a Server needs.
 type Config struct {
 	awshttp.Config
+	Policy  *ec2policy.Authorizer
+	Launch  *launch.Service
 	Tags    *tags.Service
 	Network *network.Service
 
@@ -47,8 +51,8 @@ func (c Config) withDefaults() Config {
 
 // Validate returns an error if the configuration is invalid.
 func (c Config) Validate() error {
-	if c.IAM == nil || c.Tags == nil || c.Network == nil || c.Compute == nil {
-		return errors.New("ec2api: config: IAM, Tags, Network and Compute are needed")
+	if c.IAM == nil || c.Policy == nil || c.Launch == nil || c.Tags == nil || c.Network == nil || c.Compute == nil {
+		return errors.New("ec2api: config: IAM, Policy, Launch, Tags, Network and Compute are needed")
 	}
 	return nil
 }

@@ -30,7 +30,7 @@
 //
 // For every action, the following is done before its handler is called: required parameters, enumerations, numeric limits
 // and unknown parameters are checked, and ec2:Action is authorized on the resources in [aboutResources]. DryRun is handled
-// as well.
+// as well. Only a launch is authorized later, by package core/launch, once its template and defaults are resolved.
 //
 // Handlers can use:
 //

@@ -37,7 +37,7 @@ func (s *Server) enableFastLaunch(ctx context.Context, c *Call, in *model.Enable
 		return nil, queryerr.Low("maxParallelLaunches", *n, minParallelLaunches)
 	}
 	if in.LaunchTemplate != nil {
-		_, v, err := s.templateVersion(ctx, c, c.form.Params().Take("LaunchTemplate"))
+		_, v, err := s.cfg.Launch.TemplateVersion(ctx, c.Account(), c.params().Take("LaunchTemplate"))
 		if err != nil {
 			return nil, err
 		}

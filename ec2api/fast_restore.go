@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -32,7 +33,7 @@ const maxFastRestorePairs = 100
 func (s *Server) setFastRestores(ctx context.Context, c *Call, in *model.EnableFastSnapshotRestoresRequest, on bool, refused func(snapshot, zone, code, message string)) (all []fastRestore, err error) {
 	zones := in.AvailabilityZones
 	for _, id := range in.AvailabilityZoneIds {
-		zone, unknown := s.zone(&model.Placement{AvailabilityZoneId: &id})
+		zone, unknown := launch.ZoneName(s.network.Zones(), "", id)
 		zones, err = append(zones, zone), cmp.Or(err, unknown)
 	}
 	switch err := cmp.Or(err, checkIDs(ids.Snapshot, in.SourceSnapshotIds...)); {

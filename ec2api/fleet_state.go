@@ -18,8 +18,6 @@ import (
 )
 
 const (
-	// fleetKept is how long a fleet is kept at least. After that it stays while one of its instances is shown.
-	fleetKept        = time.Hour
 	maxFleetsDeleted = 25
 	fleetTerminating = "deleted_terminating"
 )
@@ -29,8 +27,8 @@ var fleetFilters = filter.Set[model.FleetData]{Fields: filter.Fields[model.Fleet
 // storeFleet stores a fleet that has launched its instances.
 func (s *Server) storeFleet(ctx context.Context, c *Call, in *model.CreateFleetRequest, out *model.CreateFleetResult) (err error) {
 	f := launchtemplate.Fleet{ID: *out.FleetId, Created: c.Time.UTC().Truncate(time.Second)}
-	for _, launch := range out.Instances {
-		f.Instances = append(f.Instances, launch.InstanceIds...)
+	for _, launched := range out.Instances {
+		f.Instances = append(f.Instances, launched.InstanceIds...)
 	}
 	var shown model.FleetData
 	if err := errors.Join(copyMembers(&shown, in), copyMembers(&shown, out)); err != nil {
@@ -44,21 +42,6 @@ func (s *Server) storeFleet(ctx context.Context, c *Call, in *model.CreateFleetR
 		return err
 	}
 	return s.cfg.Templates.PutFleet(ctx, c.Account(), f)
-}
-
-// pruneFleets removes some fleets that are over, to make room for the one with an id.
-func (s *Server) pruneFleets(ctx context.Context, c *Call, id string) error {
-	if model.Val(c.common.DryRun) {
-		return nil
-	}
-	return s.cfg.Templates.PruneFleets(ctx, c.Account(), id, func(f *launchtemplate.Fleet) (bool, error) {
-		over := c.Time.Sub(f.Created) > fleetKept
-		err := s.cfg.Compute.EachOf(ctx, c.Account(), f.Instances, func(*records.Instance, tags.Set) bool {
-			over = false
-			return false
-		})
-		return over, err
-	})
 }
 
 // fleet returns a fleet and those of its instances that are not terminated.
@@ -155,7 +138,7 @@ func (s *Server) terminateFor(ctx context.Context, c *Call, instances []string) 
 		return nil
 	}
 	for _, id := range instances {
-		if err := s.mayAlso(ctx, c, "TerminateInstances", &resource{kind: "instance", id: id}); err != nil {
+		if err := s.mayAlso(ctx, c, "TerminateInstances", "instance", id); err != nil {
 			return err
 		}
 	}

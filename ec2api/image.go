@@ -163,7 +163,7 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 	if sp.Tags, err = tagsFor(in.TagSpecifications, "image", "snapshot"); err != nil {
 		return nil, err
 	}
-	disks, err := diskRequests(in.BlockDeviceMappings)
+	disks, err := c.params().Disks()
 	var img *records.Image
 	switch {
 	case err != nil:
@@ -214,7 +214,7 @@ func (s *Server) deregisterImage(ctx context.Context, c *Call, in *model.Deregis
 		return out, s.cfg.Images.Deregister(ctx, c.Account(), id)
 	}
 	results, err := s.cfg.Images.DeregisterWithSnapshots(ctx, c.Account(), id, func(snapshot string) error {
-		return s.mayAlso(ctx, c, "DeleteSnapshot", &resource{kind: "snapshot", id: snapshot})
+		return s.mayAlso(ctx, c, "DeleteSnapshot", "snapshot", snapshot)
 	})
 	for _, snapshot := range slices.Sorted(maps.Keys(results)) {
 		code := "missing-permissions"
@@ -303,7 +303,7 @@ func (s *Server) createImage(ctx context.Context, c *Call, in *model.CreateImage
 	if err := checkIDs(ids.Instance, id); err != nil {
 		return nil, err
 	}
-	disks, err := diskRequests(in.BlockDeviceMappings)
+	disks, err := c.params().Disks()
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -148,7 +149,7 @@ func nameAttribute(in *model.ModifyInstanceAttributeRequest) error {
 		in.InstanceInitiatedShutdownBehavior = text
 		return nil
 	case "userData":
-		data, err := decodeUserData(in.Value)
+		data, err := launch.DecodeUserData(model.Val(in.Value))
 		in.UserData = &model.SecureBlobAttributeValue{Value: data}
 		return err
 	case "disableApiTermination":
@@ -217,8 +218,11 @@ func (s *Server) modifyInstanceMetadataOptions(ctx context.Context, c *Call, in 
 	if err := checkIDs(ids.Instance, id); err != nil {
 		return nil, err
 	}
-	m, err := metadataOptions(in.HttpTokens, in.HttpPutResponseHopLimit, in.HttpEndpoint, in.HttpProtocolIpv6, in.InstanceMetadataTags)
-	if err != nil {
+	m := records.MetadataOptions{
+		Tokens: model.Val(in.HttpTokens), HopLimit: model.Val(in.HttpPutResponseHopLimit), Endpoint: model.Val(in.HttpEndpoint),
+		IPv6: model.Val(in.HttpProtocolIpv6), Tags: model.Val(in.InstanceMetadataTags),
+	}
+	if err := launch.CheckHopLimit(m.HopLimit); err != nil && in.HttpPutResponseHopLimit != nil {
 		return nil, err
 	}
 	i, err := s.cfg.Compute.Modify(ctx, c.Account(), id, compute.InstanceChange{Metadata: &m})

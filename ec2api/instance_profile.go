@@ -3,10 +3,10 @@ package ec2api
 import (
 	"cmp"
 	"context"
-	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -18,44 +18,14 @@ var profileAssociationFilters = filter.Set[model.IamInstanceProfileAssociation]{
 	"state":       func(a *model.IamInstanceProfileAssociation) []string { return nonEmpty(*a.State) },
 }}
 
-// findProfile returns the instance profile with a name or an ARN. If both are given, they must be of the same.
-func (s *Server) findProfile(ctx context.Context, c *Call, name, arn string) (iam.InstanceProfile, error) {
-	p, err := s.iam.InstanceProfile(ctx, c.Account(), cmp.Or(arn, name))
-	switch { // Terraform's provider and Packer know these messages
-	case arn != "" && (err != nil || p.ARN != arn):
-		err = queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter iamInstanceProfile.arn is invalid. Invalid IAM Instance Profile ARN", queryerr.Clip(arn))
-	case err != nil || name != "" && !strings.EqualFold(p.Name, name):
-		err = queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter iamInstanceProfile.name is invalid. Invalid IAM Instance Profile name", queryerr.Clip(name))
-	}
-	return p, err
-}
-
-// requestedProfile returns the ARN of the profile in a request, for conditions; "" if it has none that exists.
-func (s *Server) requestedProfile(ctx context.Context, c *Call) string {
-	p, _ := s.findProfile(ctx, c, cmp.Or(c.form.Values("IamInstanceProfile.Name")...), cmp.Or(c.form.Values("IamInstanceProfile.Arn")...))
-	return p.ARN
-}
-
 // passProfile returns the profile that a request names, if the sender may pass its role to an instance. It returns nil for nil.
 func (s *Server) passProfile(ctx context.Context, c *Call, spec *model.IamInstanceProfileSpecification, instance string) (*records.Profile, error) {
 	if spec == nil {
 		return nil, nil
 	}
-	p, err := s.findProfile(ctx, c, model.Val(spec.Name), model.Val(spec.Arn))
-	if err != nil {
-		return nil, err
-	}
-	if p.Role == nil { // else whoever adds a role later would pass it to this sender
-		return nil, queryerr.New(queryerr.InvalidParameterValue, "IAM Instance Profile %q has no associated IAM Roles", p.ARN)
-	}
-	facts := s.facts(c)
-	facts["iam:associatedresourcearn"] = []string{s.arnOf(c.Account(), "instance", instance)}
-	return &records.Profile{ARN: p.ARN, ID: p.ID}, s.passRole(ctx, c, p.Role.ARN, "ec2.amazonaws.com", facts)
-}
-
-// passRole returns an error unless the sender may pass a role to a service.
-func (s *Server) passRole(ctx context.Context, c *Call, role, service string, facts map[string][]string) error {
-	return s.unauthorized(c, "iam:PassRole", role, facts, s.iam.PassRole(ctx, c.Who, role, service, facts))
+	ref := ec2policy.ProfileRef{Name: model.Val(spec.Name), ARN: model.Val(spec.Arn)}
+	p, err := s.cfg.Policy.PassProfile(ctx, s.caller(c), ref, instance)
+	return p, s.encodeDenial(c, err)
 }
 
 func encodeProfile(i *records.Instance) *model.IamInstanceProfile {
@@ -156,8 +126,8 @@ func (s *Server) importer(ctx context.Context, c *Call, roleName *string) (iam.P
 	}
 	var session iam.Credential
 	if err == nil {
-		if err := s.passRole(ctx, c, r.ARN, service, s.facts(c)); err != nil {
-			return iam.Principal{}, err
+		if err := s.cfg.Policy.PassRole(ctx, s.caller(c), r.ARN, service, nil); err != nil {
+			return iam.Principal{}, s.encodeDenial(c, err)
 		}
 		session, err = s.iam.AssumeServiceRole(ctx, iam.ServiceRole{
 			Service: service, Account: c.Account(), Role: r.ARN, Session: usual, Context: map[string][]string{"sts:externalid": {usual}},

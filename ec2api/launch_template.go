@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -43,41 +44,8 @@ var templateVersionFilters = filter.Set[model.LaunchTemplateVersion]{
 	}),
 }
 
-// templateRef returns the template that parameters name by LaunchTemplateId or LaunchTemplateName.
-func templateRef(c *Call, p query.Params) (launchtemplate.Ref, error) {
-	r := launchtemplate.Ref{Account: c.Account(), ID: p["LaunchTemplateId"], Name: p["LaunchTemplateName"]}
-	switch {
-	case r.ID == "" && r.Name == "":
-		return r, queryerr.Missing("launch template ID or launch template name")
-	case r.ID == "":
-		return r, nil
-	case r.Name != "":
-		return r, queryerr.Combination("Either provide launch template ID or launch template name, not both.")
-	}
-	return r, checkIDs(ids.LaunchTemplate, r.ID)
-}
-
-// templateVersion returns the template and the Version that parameters name.
-func (s *Server) templateVersion(ctx context.Context, c *Call, spec query.Params) (*launchtemplate.Template, *launchtemplate.Version, error) {
-	r, err := templateRef(c, spec)
-	if err != nil {
-		return nil, nil, err
-	}
-	t, versions, err := s.cfg.Templates.Get(ctx, r, spec["Version"])
-	if err != nil {
-		return nil, nil, err
-	}
-	return &t, &versions[0], nil
-}
-
-// templateNamed returns the ID of the template with a name, or the name if there is none.
-func (s *Server) templateNamed(ctx context.Context, c *Call, name string) string {
-	t, _, _ := s.cfg.Templates.Get(ctx, launchtemplate.Ref{Account: c.Account(), Name: name}, "$Default")
-	return cmp.Or(t.ID, name)
-}
-
 // decodeParams returns the structure of parameters that were checked as a part of a request.
-func decodeParams[T any, P query.Decodes[T]](p query.Params) (*T, error) {
+func decodeParams[T any, P query.Decodes[T]](p launch.Parameters) (*T, error) {
 	form, err := query.EC2.Form("", p)
 	if err != nil {
 		return nil, err
@@ -117,8 +85,8 @@ func copyMembers(to, from any) error {
 
 // newTemplateVersion returns the version that a request describes. As at AWS, what it names is looked for only at a launch.
 func newTemplateVersion(c *Call) (launchtemplate.Version, error) {
-	data := c.form.Params().Take("LaunchTemplateData")
-	_, err := decodeUserData(new(data["UserData"]))
+	data := c.params().Take("LaunchTemplateData")
+	_, err := launch.DecodeUserData(data["UserData"])
 	return launchtemplate.Version{
 		Description: c.form.Get("VersionDescription"), Created: c.Time.UTC().Truncate(time.Second), CreatedBy: c.Who.ARN, Parameters: data,
 	}, err
@@ -141,7 +109,7 @@ func (s *Server) createLaunchTemplate(ctx context.Context, c *Call, in *model.Cr
 }
 
 func (s *Server) createLaunchTemplateVersion(ctx context.Context, c *Call, in *model.CreateLaunchTemplateVersionRequest) (*model.CreateLaunchTemplateVersionResult, error) {
-	r, err := templateRef(c, c.form.Params())
+	r, err := c.params().TemplateRef(c.Account())
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +122,7 @@ func (s *Server) createLaunchTemplateVersion(ctx context.Context, c *Call, in *m
 		if err != nil {
 			return nil, err
 		}
-		v.Parameters = override(source[0].Parameters, v.Parameters, nil)
+		v.Parameters = launch.Parameters(source[0].Parameters).Override(v.Parameters)
 	}
 	t, err := s.cfg.Templates.AddVersion(ctx, r, &v, c.Token())
 	if err != nil {
@@ -165,7 +133,7 @@ func (s *Server) createLaunchTemplateVersion(ctx context.Context, c *Call, in *m
 }
 
 func (s *Server) modifyLaunchTemplate(ctx context.Context, c *Call, in *model.ModifyLaunchTemplateRequest) (*model.ModifyLaunchTemplateResult, error) {
-	r, err := templateRef(c, c.form.Params())
+	r, err := c.params().TemplateRef(c.Account())
 	if err != nil {
 		return nil, err
 	}
@@ -177,7 +145,7 @@ func (s *Server) modifyLaunchTemplate(ctx context.Context, c *Call, in *model.Mo
 }
 
 func (s *Server) deleteLaunchTemplate(ctx context.Context, c *Call, _ *model.DeleteLaunchTemplateRequest) (*model.DeleteLaunchTemplateResult, error) {
-	r, err := templateRef(c, c.form.Params())
+	r, err := c.params().TemplateRef(c.Account())
 	if err != nil {
 		return nil, err
 	}
@@ -207,7 +175,7 @@ func versionNumbers(names ...string) ([]int64, error) {
 }
 
 func (s *Server) deleteLaunchTemplateVersions(ctx context.Context, c *Call, in *model.DeleteLaunchTemplateVersionsRequest) (*model.DeleteLaunchTemplateVersionsResult, error) {
-	r, err := templateRef(c, c.form.Params())
+	r, err := c.params().TemplateRef(c.Account())
 	if err != nil {
 		return nil, err
 	}
@@ -256,7 +224,7 @@ func (s *Server) describeLaunchTemplates(ctx context.Context, c *Call, in *model
 
 // describedTemplates returns the template that a request names. If it names none and asks only for $Latest or $Default, it means all.
 func (s *Server) describedTemplates(ctx context.Context, c *Call, versions []string) (refs []launchtemplate.Ref, _ error) {
-	r, err := templateRef(c, c.form.Params())
+	r, err := c.params().TemplateRef(c.Account())
 	const how = "To describe the launch template data for all your launch templates, specify the version $Latest, $Default, or both. " +
 		"For other versions, specify the ID or the name of a launch template."
 	switch {

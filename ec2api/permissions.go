@@ -11,12 +11,9 @@ import (
 // aboutResources lists the resources that each action affects, for authorization. It follows the table "Actions defined by
 // Amazon EC2" in AWS's Service Authorization Reference; a test compares it with testdata/authorization.txt.
 // "type=Parameter" means resources that a parameter of the request specifies, with * for the numbers of a list. "+type"
-// means resources that the action creates. Actions that are not in the table are authorized for the resource "*".
+// means resources that the action creates. Actions that are not in the table are authorized for the resource "*",
+// except RunInstances, which package launch authorizes.
 var aboutResources = map[string]string{
-	"RunInstances": "image=ImageId subnet=SubnetId security-group=SecurityGroupId.* security-group=SecurityGroup.* key-pair=KeyName " +
-		"network-interface=NetworkInterface.*.NetworkInterfaceId subnet=NetworkInterface.*.SubnetId security-group=NetworkInterface.*.SecurityGroupId.* " +
-		"snapshot=BlockDeviceMapping.*.Ebs.SnapshotId +instance +volume +network-interface launch-template=LaunchTemplate.LaunchTemplateId " +
-		"launch-template=LaunchTemplate.LaunchTemplateName placement-group=Placement.GroupName placement-group=Placement.GroupId",
 	"StartInstances":                    "instance=InstanceId.*",
 	"StopInstances":                     "instance=InstanceId.*",
 	"RebootInstances":                   "instance=InstanceId.*",

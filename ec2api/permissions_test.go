@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/aureole-cloud/aureole/core/launch"
 )
 
 // TestPermissionsAreAWSs checks that each action is authorized on the resource types in AWS's reference: on all required
@@ -35,6 +37,9 @@ func TestPermissionsAreAWSs(t *testing.T) {
 			for _, n := range p.named {
 				have = append(have, n.kind)
 			}
+		}
+		if action == "RunInstances" {
+			have = launch.ResourceTypes()
 		}
 		for _, kind := range strings.Fields(types) {
 			name, optional := strings.CutPrefix(kind, "?")

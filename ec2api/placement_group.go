@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -15,7 +16,7 @@ import (
 
 func (s *Server) encodePlacementGroup(account string, g *records.PlacementGroup, t tags.Set) model.PlacementGroup {
 	out := model.PlacementGroup{
-		GroupName: &g.Name, GroupId: &g.ID, GroupArn: new(s.arnOf(account, "placement-group", g.Name)), State: new("available"),
+		GroupName: &g.Name, GroupId: &g.ID, GroupArn: new(s.cfg.Policy.ARN(account, "placement-group", g.Name)), State: new("available"),
 		Strategy: &g.Strategy, Tags: allTags(t),
 	}
 	if g.Partitions > 0 {
@@ -36,15 +37,6 @@ func (s *Server) encodePlacement(i *records.Instance) *model.Placement {
 		out.PartitionNumber = new(i.Placement.Partition)
 	}
 	return out
-}
-
-// decodePlacement returns the placement group that a request names.
-func decodePlacement(id, name *string, partition *int) (records.Placement, error) {
-	p := records.Placement{Group: model.Val(id), Name: model.Val(name), Partition: model.Val(partition)}
-	if p.Group != "" && p.Name != "" {
-		return p, queryerr.Combination("The parameter groupId cannot be used with the parameter groupName")
-	}
-	return p, checkIDs(ids.PlacementGroup, nonEmpty(p.Group)...)
 }
 
 var placementGroupFilters = filter.Set[model.PlacementGroup]{
@@ -117,7 +109,7 @@ func (s *Server) modifyInstancePlacement(ctx context.Context, c *Call, in *model
 	if in.HostId != nil || in.Affinity != nil || in.HostResourceGroupArn != nil || in.Tenancy != nil && *in.Tenancy != "default" {
 		return nil, queryerr.Unsupported("Dedicated hosts are not built.")
 	}
-	p, err := decodePlacement(in.GroupId, in.GroupName, in.PartitionNumber)
+	p, err := launch.Placement(model.Val(in.GroupId), model.Val(in.GroupName), model.Val(in.PartitionNumber))
 	if err = cmp.Or(checkIDs(ids.Instance, model.Val(in.InstanceId)), err); err != nil {
 		return nil, err
 	}
@@ -125,13 +117,4 @@ func (s *Server) modifyInstancePlacement(ctx context.Context, c *Call, in *model
 		return nil, queryerr.Missing("GroupName")
 	}
 	return &model.ModifyInstancePlacementResult{Return: new(true)}, s.cfg.Compute.ModifyPlacement(ctx, c.Account(), *in.InstanceId, p)
-}
-
-// placementGroup returns the caller's group with an id or a name, for authorization; nil if there is none.
-func (s *Server) placementGroup(ctx context.Context, c *Call, id, name string) (*records.PlacementGroup, error) {
-	groups, err := s.cfg.Compute.PlacementGroups(ctx, c.Account())
-	if n := slices.IndexFunc(groups, func(g *records.PlacementGroup) bool { return g.ID == id || g.Name == name }); n >= 0 {
-		return groups[n], err
-	}
-	return nil, err
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/compute/recyclebin"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -68,7 +69,7 @@ func (s *Server) listSnapshotsInRecycleBin(ctx context.Context, c *Call, in *mod
 	for _, x := range page {
 		out.Snapshots = append(out.Snapshots, model.SnapshotRecycleBinInfo{
 			SnapshotId: &x.ID, RecycleBinEnterTime: timeOrNil(x.Entered), RecycleBinExitTime: timeOrNil(x.Exits),
-			Description: &x.Snapshot.Description, VolumeId: new(cmp.Or(x.Snapshot.Volume, noVolume)),
+			Description: &x.Snapshot.Description, VolumeId: new(cmp.Or(x.Snapshot.Volume, ec2policy.NoVolume)),
 		})
 	}
 	return out, err

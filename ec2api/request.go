@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/core/idempotency"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
@@ -16,23 +17,21 @@ type Call struct {
 	queryserver.Request
 	form   *query.Form
 	common model.Common
-	origin *launchOrigin // nil unless the call is a launch that was rewritten
-	zone   string        // that was chosen for a launch, once it is known
 
 	unread error // why a resource could not be read for its condition keys
 }
 
 // Token returns the client token of the call. It is the zero token if the request has none.
 func (c *Call) Token() idempotency.Token {
-	if c.origin != nil {
-		return c.origin.token
-	}
 	t := idempotency.Token{Account: c.Account(), Action: c.Action, Token: model.Val(c.common.ClientToken), Time: c.Time}
 	if t.Given() {
 		t.Hash = c.form.Hash()
 	}
 	return t
 }
+
+// params returns the parameters of the call by their dotted names.
+func (c *Call) params() launch.Parameters { return c.form.Params() }
 
 const defaultVersion = "2016-11-15"
 

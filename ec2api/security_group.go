@@ -19,7 +19,7 @@ import (
 func (s *Server) encodeGroup(g *network.Group, t tags.Set) model.SecurityGroup {
 	out := model.SecurityGroup{
 		Description: new(g.Description), GroupName: new(g.Name), OwnerId: new(g.Account), GroupId: new(g.ID), VpcId: new(g.VPC), Tags: encodeTags(t),
-		SecurityGroupArn: new(s.arnOf(g.Account, "security-group", g.ID)),
+		SecurityGroupArn: new(s.cfg.Policy.ARN(g.Account, "security-group", g.ID)),
 		IpPermissions:    []model.IpPermission{}, IpPermissionsEgress: []model.IpPermission{},
 	}
 	type span struct{ protocol, from, to int }
@@ -81,7 +81,7 @@ func (s *Server) encodeRule(account, group string, r *network.Rule, t tags.Set) 
 	out := model.SecurityGroupRule{
 		SecurityGroupRuleId: new(r.ID), GroupId: new(group), GroupOwnerId: new(account), IsEgress: new(r.Egress),
 		IpProtocol: new(network.ProtocolName(r.Protocol)), FromPort: new(r.From), ToPort: new(r.To), Description: optional(r.Description), Tags: encodeTags(t),
-		SecurityGroupRuleArn: new(s.arnOf(account, "security-group-rule", r.ID)),
+		SecurityGroupRuleArn: new(s.cfg.Policy.ARN(account, "security-group-rule", r.ID)),
 	}
 	switch {
 	case r.Group != "":
@@ -216,7 +216,7 @@ func (s *Server) createSecurityGroup(ctx context.Context, c *Call, in *model.Cre
 	if err != nil {
 		return nil, err
 	}
-	return &model.CreateSecurityGroupResult{GroupId: new(g.ID), SecurityGroupArn: new(s.arnOf(g.Account, "security-group", g.ID)), Tags: encodeTags(tagged)}, nil
+	return &model.CreateSecurityGroupResult{GroupId: new(g.ID), SecurityGroupArn: new(s.cfg.Policy.ARN(g.Account, "security-group", g.ID)), Tags: encodeTags(tagged)}, nil
 }
 
 // deleteSecurityGroup deletes a security group that is not in use.

@@ -10,18 +10,16 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// noVolume is what EC2 shows as the volume of a snapshot that was not made of one.
-const noVolume = "vol-ffffffff"
-
 func encodeSnapshot(p *records.Snapshot, tagged tags.Set, now time.Time) model.Snapshot {
 	out := model.Snapshot{
-		SnapshotId: new(p.ID), VolumeId: new(cmp.Or(p.Volume, noVolume)), State: new(p.State), StateMessage: orNil(p.Message), OwnerId: new(p.Account),
+		SnapshotId: new(p.ID), VolumeId: new(cmp.Or(p.Volume, ec2policy.NoVolume)), State: new(p.State), StateMessage: orNil(p.Message), OwnerId: new(p.Account),
 		StartTime: timeOrNil(p.Started), CompletionTime: timeOrNil(p.Completed), Progress: new(strconv.Itoa(p.Progress) + "%"), Description: new(p.Description),
 		VolumeSize: new(p.SizeGiB), Encrypted: new(p.Key.Encrypted()), KmsKeyId: orNil(p.Key.ARN), Tags: encodeTags(tagged),
 		StorageTier: new("standard"), TransferType: new("standard"), RestoreExpiryTime: timeOrNil(p.Tier.Restored),

@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -72,7 +73,7 @@ func (s *Server) createDefaultSubnet(ctx context.Context, c *Call, in *model.Cre
 	if in.AvailabilityZone == nil && in.AvailabilityZoneId == nil {
 		return nil, queryerr.Missing("AvailabilityZone")
 	}
-	zone, err := s.zone(&model.Placement{AvailabilityZone: in.AvailabilityZone, AvailabilityZoneId: in.AvailabilityZoneId})
+	zone, err := launch.ZoneName(s.network.Zones(), model.Val(in.AvailabilityZone), model.Val(in.AvailabilityZoneId))
 	if err != nil {
 		return nil, err
 	}

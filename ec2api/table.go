@@ -20,6 +20,8 @@ type action struct {
 	note string // which part is not implemented; empty if none
 	run  func(context.Context, *Server, *Call) (result, error)
 
+	coreAuthorizes bool // the resources of the action are known only once core has resolved the request
+
 	refusal string // error message of an action without run; empty means the usual one
 }
 
@@ -69,12 +71,18 @@ func (a action) partly(note string) action {
 	return a
 }
 
+// authorizedByCore returns the row of an action whose handler leaves authorization to core.
+func (a action) authorizedByCore() action {
+	a.coreAuthorizes = true
+	return a
+}
+
 // admit returns an error if the handler must not be called: for invalid parameters or missing permissions.
 func (s *Server) admit(ctx context.Context, c *Call, d *query.Decoder) error {
 	if err := d.Err(); err != nil {
 		return err
 	}
-	if err := c.checkCommon(); err != nil {
+	if err := c.checkCommon(); err != nil || s.actions[c.Action].coreAuthorizes {
 		return err
 	}
 	if err := s.authorize(ctx, c); err != nil {

@@ -135,30 +135,18 @@ func describeSet(id string, set tags.Set, after string, yield func(model.TagDesc
 // tagsFor returns the tags that a request specifies for new resources of type want, such as "vpc". It returns an error if
 // there are tags for other types, except for those in also.
 func tagsFor(specs []model.TagSpecification, want string, also ...string) (tags.Set, error) {
-	var list []tags.Tag
-	seen := make(map[string]bool, len(specs))
-	for i := range specs {
-		spec := &specs[i]
-		kind := model.Val(spec.ResourceType)
-		switch {
-		case kind == "":
-			return nil, queryerr.New(queryerr.MissingParameter, "Tag specification resource type must have a value")
-		case kind != want && !slices.Contains(also, kind):
-			return nil, queryerr.New(queryerr.InvalidParameterValue, "'%s' is not a valid taggable resource type for this operation.", queryerr.Clip(kind))
-		case seen[kind]:
-			return nil, queryerr.New(queryerr.InvalidParameterValue, "The same resource type may not be specified more than once in tag specifications: %s", kind)
-		case len(spec.Tags) == 0:
-			return nil, queryerr.New(queryerr.InvalidParameterValue, "Tag specification must have at least one tag")
-		}
-		seen[kind] = true
-		if kind != want {
-			continue
-		}
-		for j := range spec.Tags {
-			list = append(list, tags.Tag{Key: model.Val(spec.Tags[j].Key), Value: model.Val(spec.Tags[j].Value)})
+	return decodeTagSpecifications(specs).For(want, also...)
+}
+
+func decodeTagSpecifications(specs []model.TagSpecification) tags.Specifications {
+	out := make(tags.Specifications, len(specs))
+	for i, spec := range specs {
+		out[i].ResourceType = model.Val(spec.ResourceType)
+		for _, t := range spec.Tags {
+			out[i].Tags = append(out[i].Tags, tags.Tag{Key: model.Val(t.Key), Value: model.Val(t.Value)})
 		}
 	}
-	return tags.New(list)
+	return out
 }
 
 // encodeTags returns the form of tags in responses. Without tags, the element is omitted.

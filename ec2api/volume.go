@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/volumekey"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -166,7 +167,7 @@ func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolu
 	if in.AvailabilityZone == nil && in.AvailabilityZoneId == nil {
 		return nil, queryerr.Missing("AvailabilityZone")
 	}
-	zone, err := s.zone(&model.Placement{AvailabilityZone: in.AvailabilityZone, AvailabilityZoneId: in.AvailabilityZoneId})
+	zone, err := launch.ZoneName(s.network.Zones(), model.Val(in.AvailabilityZone), model.Val(in.AvailabilityZoneId))
 	if err != nil {
 		return nil, err
 	}

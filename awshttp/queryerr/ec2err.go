@@ -8,8 +8,9 @@ package queryerr
 
 import (
 	"fmt"
-	"net/url"
 	"strings"
+
+	"github.com/aureole-cloud/aureole/core/errs"
 )
 
 // Error is an error response.
@@ -81,14 +82,5 @@ func Unsupported(format string, args ...any) *Error {
 
 // Clip shortens text that came from a client and makes it printable, for use in a message.
 func Clip(s string) string {
-	const most = 256
-	if len(s) > most {
-		s = s[:most] + "..."
-	}
-	for i := range len(s) {
-		if s[i] < ' ' || s[i] >= 0x7f {
-			return url.PathEscape(s)
-		}
-	}
-	return s
+	return errs.Clip(s)
 }

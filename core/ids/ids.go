@@ -18,6 +18,8 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/aureole-cloud/aureole/core/errs"
 )
 
 // Kind is the prefix of the ids of one kind of resource.
@@ -96,6 +98,22 @@ func Check(k Kind, id string) error {
 	if !ok || !valid {
 		const shown = 64
 		return fmt.Errorf("%w: %q is no %s- id", ErrMalformed, id[:min(len(id), shown)], k)
+	}
+	return nil
+}
+
+// Require returns EC2's error for the first ID that is not a valid ID of kind k.
+func Require(k Kind, list ...string) error {
+	for _, id := range list {
+		switch shown := errs.Clip(id); {
+		case Check(k, id) == nil:
+		case k == Volume: // as in cloudavail/aws-missing-tools#59
+			return errs.New(errs.Invalid, "", "Value (%s) for parameter volumeId is invalid. Expected: 'vol-...'.", shown)
+		case strings.HasPrefix(id, string(k)+"-"):
+			return errs.New(errs.Invalid, k.Names().Malformed, `Invalid id: "%s"`, shown)
+		default:
+			return errs.New(errs.Invalid, k.Names().Malformed, `Invalid id: "%s" (expecting "%s-...")`, shown, k)
+		}
 	}
 	return nil
 }

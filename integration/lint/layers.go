@@ -39,6 +39,8 @@ var layers = map[string][]string{
 	"core/chunk":        {"core/controlstore", "core/errs", "storage/keys", "storage/kv"},
 	"core/schedule":     {},
 
+	"core/ec2policy":      {"core/compute", "core/compute/...", "core/errs", "core/iam", "core/keypair", "core/network", "core/tags"},
+	"core/launch":         {"core/compute", "core/compute/...", "core/controlstore", "core/ec2policy", "core/errs", "core/idempotency", "core/ids", "core/instancetype", "core/launchtemplate", "core/network", "core/tags"},
 	"core/launchtemplate": {"core/controlstore", "core/errs", "core/idempotency", "core/ids", "core/tags", "storage/keys", "storage/kv"},
 
 	// The workers of core/object. None of them imports core/object, which implements their interfaces.

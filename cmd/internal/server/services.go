@@ -16,8 +16,10 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/awsjson"
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
+	"github.com/aureole-cloud/aureole/core/ec2policy"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/keypair"
+	"github.com/aureole-cloud/aureole/core/launch"
 	"github.com/aureole-cloud/aureole/core/launchtemplate"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api"
@@ -56,10 +58,18 @@ func (s *Server) newEC2(c awshttp.Config) (*ec2api.Server, error) {
 	})
 	pairs, templates := keypair.NewService(s.store), launchtemplate.NewService(s.store)
 	_, endpoint, _ := strings.Cut(s.info.Endpoint, "://")
+	tagged := tags.NewService(s.store, s.networks, s.compute.Instances, pairs, templates)
+	policy := ec2policy.New(ec2policy.Config{
+		Region: c.Region, IAM: c.IAM, Tags: tagged, Network: s.networks, KeyPairs: pairs,
+		Compute: s.compute.Instances, Images: s.compute.Images, Snapshots: s.compute.Snapshots,
+	})
+	launcher := launch.NewService(launch.Config{
+		Policy: policy, Templates: templates, Types: s.types, Network: s.networks,
+		Compute: s.compute.Instances, Images: s.compute.Images,
+	})
 	return ec2api.New(ec2api.Config{
-		Config: c, Tags: tags.NewService(s.store, s.networks, s.compute.Instances, pairs, templates), Network: s.networks,
-
-		Compute: s.compute.Instances, Snapshots: s.compute.Snapshots, Images: s.compute.Images,
-		RecycleBin: s.compute.RecycleBin, Hosting: s.compute.Hosting, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
+		Config: c, Policy: policy, Launch: launcher, Tags: tagged, Network: s.networks, Compute: s.compute.Instances,
+		Snapshots: s.compute.Snapshots, Images: s.compute.Images, RecycleBin: s.compute.RecycleBin,
+		Hosting: s.compute.Hosting, KeyPairs: pairs, Templates: templates, Types: s.types, Endpoint: endpoint,
 	})
 }

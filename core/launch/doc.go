@@ -1,0 +1,28 @@
+// Package launch turns a launch template, overrides and defaults into one resolved launch, authorizes that launch, and
+// runs it. RunInstances and CreateFleet use it, and so can any other service that launches instances.
+//
+// A launch takes three steps:
+//
+//  1. [Service.Resolve] merges the request's parameters over those of its template, replaces the name of a public
+//     parameter by its image, and parses the result into the input of compute.
+//  2. [Service.Authorize] lists the resources that this input affects, including the default subnet, the default
+//     security group and the image's volumes, and asks IAM about each.
+//  3. compute makes the instances in one commit. If compute chooses the Availability Zone, the launch is authorized
+//     again for that zone before the commit.
+//
+// # Guarantees
+//
+//   - Policies see the same parsed values that compute receives. So a template or a fleet allows nothing that a plain
+//     request would not, and leaving a parameter out does not get a launch past a policy.
+//   - A caller who may not launch is told so before any other error, and so does not learn what exists.
+//   - No parameter is ignored: an option that this server lacks is an error.
+//
+// # Needs
+//
+// Launch templates, compute, the network, and package ec2policy.
+//
+// # What it may not know
+//
+// HTTP, XML and the generated model of EC2. [Parameters] have the names of RunInstances, because launch templates are
+// stored under those names.
+package launch
