@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 )
@@ -74,7 +75,7 @@ func (s *Server) encodeDenial(c *Call, err error) error {
 	if response.Code == queryerr.UnauthorizedOperation && c.Who.ARN != "" {
 		on := ""
 		if d.ARN != "*" {
-			on = " on resource: " + queryerr.Clip(d.ARN)
+			on = " on resource: " + errs.Clip(d.ARN)
 		}
 		response.Message = "You are not authorized to perform this operation. User: " + c.Who.ARN +
 			" is not authorized to perform: " + d.Action + on + " " + queryauth.Why(d.Err, d.Action)

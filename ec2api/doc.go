@@ -36,7 +36,7 @@
 //
 //   - [Call]: the principal, the ID of the request, and [Call.Token] for core (see package core/idempotency: the commit
 //     that creates a resource also records the client token).
-//   - IDs: [checkIDs] returns the error for malformed IDs, [ids.NotFound] the one for IDs that do not exist.
+//   - IDs: [ids.Require] returns the error for malformed IDs, [ids.NotFound] the one for IDs that do not exist.
 //   - Filters: [filter.Fields] makes a [filter.Set] from the fields of a result. It refuses unknown names and supports
 //     wildcards and tags.
 //   - Lists: [listing.answer] looks up IDs, filters, sorts and returns pages.

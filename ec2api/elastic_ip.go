@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -56,7 +57,7 @@ func (s *Server) allocateAddress(ctx context.Context, c *Call, in *model.Allocat
 	case in.PublicIpv4Pool != nil && *in.PublicIpv4Pool != "amazon", in.CustomerOwnedIpv4Pool != nil:
 		return nil, queryerr.New("InvalidPublicIpv4PoolID.NotFound", "The pool ID does not exist")
 	case in.Address != nil:
-		return nil, queryerr.New("InvalidAddress.NotFound", "Address '%s' not found.", queryerr.Clip(*in.Address))
+		return nil, queryerr.New("InvalidAddress.NotFound", "Address '%s' not found.", errs.Clip(*in.Address))
 	case in.NetworkBorderGroup != nil && *in.NetworkBorderGroup != s.cfg.Region:
 		return nil, queryerr.Value("networkBorderGroup", *in.NetworkBorderGroup)
 	}
@@ -85,7 +86,7 @@ func (s *Server) associateAddress(ctx context.Context, c *Call, in *model.Associ
 	case in.InstanceId == nil && in.NetworkInterfaceId == nil:
 		return nil, queryerr.New(queryerr.MissingParameter, "Either instance id or network interface id must be specified")
 	case in.InstanceId != nil:
-		if err := checkIDs(ids.Instance, *in.InstanceId); err != nil {
+		if err := ids.Require(ids.Instance, *in.InstanceId); err != nil {
 			return nil, err
 		}
 	}

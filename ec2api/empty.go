@@ -74,7 +74,7 @@ func ask(name, note string, answer func(*model.Question, *Server, *Call) (result
 			}
 		}
 		if t := model.Val(c.common.NextToken); t != "" {
-			return nil, queryerr.New(queryerr.InvalidNextToken, "The token '%s' is invalid", queryerr.Clip(t))
+			return nil, queryerr.New(queryerr.InvalidNextToken, "The token '%s' is invalid", errs.Clip(t))
 		}
 		if err := c.dryRun(nil); err != nil {
 			return nil, err
@@ -131,7 +131,7 @@ func (s *Server) checkNamed(ctx context.Context, c *Call, param, id string) erro
 	case param == "FleetId" && ids.Check(ids.Fleet, id) == nil:
 		return cmp.Or[error](s.cfg.Tags.Check(ctx, c.Account(), id), queryerr.Unsupported("%s does not support fleets of the type instant. Use DescribeFleets.", c.Action))
 	case code == "" && kind != "":
-		if err := checkIDs(kind, id); err != nil {
+		if err := ids.Require(kind, id); err != nil {
 			return err
 		}
 		err := s.cfg.Tags.Check(ctx, c.Account(), id)
@@ -142,5 +142,5 @@ func (s *Server) checkNamed(ctx context.Context, c *Call, param, id string) erro
 	case code == "" && (!strings.HasSuffix(param, "Id") || param == "AvailabilityZoneId" || param == "ResourceId"):
 		return nil
 	}
-	return queryerr.New(cmp.Or(code, "Invalid"+param+".NotFound"), "The ID '%s' does not exist", queryerr.Clip(id))
+	return queryerr.New(cmp.Or(code, "Invalid"+param+".NotFound"), "The ID '%s' does not exist", errs.Clip(id))
 }

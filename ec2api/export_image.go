@@ -22,7 +22,7 @@ func (s *Server) exportImage(ctx context.Context, c *Call, in *model.ExportImage
 		Bucket: model.Val(to.S3Bucket), Prefix: model.Val(to.S3Prefix),
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "export-image-task")
-	if err := cmp.Or(checkIDs(ids.Image, t.Image), err); err != nil {
+	if err := cmp.Or(ids.Require(ids.Image, t.Image), err); err != nil {
 		return nil, err
 	}
 	who, err := s.importer(ctx, c, in.RoleName)
@@ -75,7 +75,7 @@ func (s *Server) describeExportImageTasks(ctx context.Context, c *Call, in *mode
 // cancelExportTask cancels a task of ExportImage.
 func (s *Server) cancelExportTask(ctx context.Context, c *Call, in *model.CancelExportTaskRequest) (*model.Done, error) {
 	id := model.Val(in.ExportTaskId)
-	if err := checkIDs(ids.ExportImageTask, id); err != nil {
+	if err := ids.Require(ids.ExportImageTask, id); err != nil {
 		return nil, err
 	}
 	return done(s.cfg.Images.CancelExport(ctx, c.Account(), id))
@@ -89,7 +89,7 @@ func (s *Server) createStoreImageTask(ctx context.Context, c *Call, in *model.Cr
 		given = append(given, tags.Tag{Key: model.Val(tag.Key), Value: model.Val(tag.Value)})
 	}
 	valid, err := tags.New(given)
-	if err := cmp.Or(checkIDs(ids.Image, t.Image), err); err != nil {
+	if err := cmp.Or(ids.Require(ids.Image, t.Image), err); err != nil {
 		return nil, err
 	}
 	for _, tag := range valid {
@@ -106,7 +106,7 @@ var storeFilters = filter.Set[model.StoreImageTaskResult]{
 // describeStoreImageTasks lists the last task that stored each image.
 func (s *Server) describeStoreImageTasks(ctx context.Context, c *Call, in *model.DescribeStoreImageTasksRequest) (*model.DescribeStoreImageTasksResult, error) {
 	all, _, err := s.cfg.Images.Exports(ctx, c.Account(), ids.Image)
-	if err := cmp.Or(checkIDs(ids.Image, in.ImageIds...), err); err != nil {
+	if err := cmp.Or(ids.Require(ids.Image, in.ImageIds...), err); err != nil {
 		return nil, err
 	}
 	states := map[string]string{records.ImportActive: "InProgress", records.ImportCompleted: "Completed", records.ImportDeleted: "Failed"}

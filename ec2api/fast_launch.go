@@ -30,7 +30,7 @@ func encodeFastLaunch(img *records.Image) *fastLaunch {
 // number of launches, so the counts of the request are always met.
 func (s *Server) enableFastLaunch(ctx context.Context, c *Call, in *model.EnableFastLaunchRequest) (*model.EnableFastLaunchResult, error) {
 	id, instanceType := model.Val(in.ImageId), ""
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	if n := in.MaxParallelLaunches; n != nil && *n < minParallelLaunches {
@@ -52,7 +52,7 @@ func (s *Server) enableFastLaunch(ctx context.Context, c *Call, in *model.Enable
 
 func (s *Server) disableFastLaunch(ctx context.Context, c *Call, in *model.DisableFastLaunchRequest) (*model.DisableFastLaunchResult, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	out := encodeFastLaunch(&records.Image{ID: id, Account: c.Account(), FastLaunch: &records.FastLaunch{State: records.FastDisabling, Changed: c.Time.UnixMilli()}})

@@ -36,7 +36,7 @@ func (s *Server) setFastRestores(ctx context.Context, c *Call, in *model.EnableF
 		zone, unknown := launch.ZoneName(s.network.Zones(), "", id)
 		zones, err = append(zones, zone), cmp.Or(err, unknown)
 	}
-	switch err := cmp.Or(err, checkIDs(ids.Snapshot, in.SourceSnapshotIds...)); {
+	switch err := cmp.Or(err, ids.Require(ids.Snapshot, in.SourceSnapshotIds...)); {
 	case err != nil:
 		return nil, err
 	case len(zones) == 0:

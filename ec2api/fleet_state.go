@@ -46,7 +46,7 @@ func (s *Server) storeFleet(ctx context.Context, c *Call, in *model.CreateFleetR
 
 // fleet returns a fleet and those of its instances that are not terminated.
 func (s *Server) fleet(ctx context.Context, c *Call, id string) (out model.FleetData, alive []string, _ error) {
-	if err := checkIDs(ids.Fleet, id); err != nil {
+	if err := ids.Require(ids.Fleet, id); err != nil {
 		return out, nil, err
 	}
 	f, err := s.cfg.Templates.Fleet(ctx, c.Account(), id)
@@ -98,7 +98,7 @@ func (s *Server) deleteFleets(ctx context.Context, c *Call, in *model.DeleteFlee
 	for _, id := range in.FleetIds {
 		fail := func(code, message string) {
 			out.UnsuccessfulFleetDeletions = append(out.UnsuccessfulFleetDeletions,
-				model.DeleteFleetErrorItem{FleetId: new(queryerr.Clip(id)), Error: &model.DeleteFleetError{Code: &code, Message: &message}})
+				model.DeleteFleetErrorItem{FleetId: new(errs.Clip(id)), Error: &model.DeleteFleetError{Code: &code, Message: &message}})
 		}
 		if len(in.FleetIds) > maxFleetsDeleted {
 			fail("ExceededInstantFleetNumForDeletion", "Can't delete more than 25 instant fleets in a single request.")

@@ -143,7 +143,7 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 	case in.ImageLocation != nil && (in.KernelId != nil || in.RamdiskId != nil):
 		return nil, queryerr.Unsupported("Only an image of snapshots can name a kernel. Import the disk as a snapshot first.")
 	case in.VirtualizationType != nil && *in.VirtualizationType != "hvm":
-		return nil, queryerr.Unsupported("The virtualization type %s is not built; hvm is.", queryerr.Clip(*in.VirtualizationType))
+		return nil, queryerr.Unsupported("The virtualization type %s is not built; hvm is.", errs.Clip(*in.VirtualizationType))
 	case in.TpmSupport != nil || in.UefiData != nil:
 		return nil, queryerr.Unsupported("TPM and UEFI data of images are not built.")
 	case len(in.BillingProducts) > 0:
@@ -156,7 +156,7 @@ func (s *Server) registerImage(ctx context.Context, c *Call, in *model.RegisterI
 		BootMode: model.Val(in.BootMode), IMDS: model.Val(in.ImdsSupport), ENA: model.Val(in.EnaSupport), SRIOV: in.SriovNetSupport != nil,
 		Kernel: model.Val(in.KernelId), RAMDisk: model.Val(in.RamdiskId),
 	}
-	err := cmp.Or(checkIDs(ids.Kernel, nonEmpty(sp.Kernel)...), checkIDs(ids.RAMDisk, nonEmpty(sp.RAMDisk)...))
+	err := cmp.Or(ids.Require(ids.Kernel, nonEmpty(sp.Kernel)...), ids.Require(ids.RAMDisk, nonEmpty(sp.RAMDisk)...))
 	if err != nil {
 		return nil, err
 	}
@@ -206,7 +206,7 @@ func imageDisks(sp *image.Spec, asked []model.BlockDeviceMapping) error {
 // deregisterImage deregisters an image. Instances that were launched from it remain.
 func (s *Server) deregisterImage(ctx context.Context, c *Call, in *model.DeregisterImageRequest) (*model.DeregisterImageResult, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	out := &model.DeregisterImageResult{Return: new(true)}
@@ -235,7 +235,7 @@ func (s *Server) deregisterImage(ctx context.Context, c *Call, in *model.Deregis
 func (s *Server) describeImages(ctx context.Context, c *Call, in *model.DescribeImagesRequest) (*model.DescribeImagesResult, error) {
 	for _, o := range in.Owners {
 		if !knownOwner(o) {
-			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", queryerr.Clip(o))
+			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", errs.Clip(o))
 		}
 	}
 	all, tagged, err := s.cfg.Images.Images(ctx, c.Account())
@@ -300,7 +300,7 @@ func imageTags(specs []model.TagSpecification) (ofImage, ofSnapshots tags.Set, e
 // createImage makes an image of an instance.
 func (s *Server) createImage(ctx context.Context, c *Call, in *model.CreateImageRequest) (*model.CreateImageResult, error) {
 	id := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, id); err != nil {
+	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	disks, err := c.params().Disks()
@@ -324,7 +324,7 @@ func (s *Server) createImage(ctx context.Context, c *Call, in *model.CreateImage
 // copyImage copies an image and its snapshots.
 func (s *Server) copyImage(ctx context.Context, c *Call, in *model.CopyImageRequest) (*model.CopyImageResult, error) {
 	id := model.Val(in.SourceImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	ofImage, ofSnapshots, err := imageTags(in.TagSpecifications)

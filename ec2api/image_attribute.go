@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/image"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -13,7 +14,7 @@ import (
 // describeImageAttribute returns one attribute of an image.
 func (s *Server) describeImageAttribute(ctx context.Context, c *Call, in *model.DescribeImageAttributeRequest) (*model.ImageAttribute, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	img, err := s.cfg.Images.Image(ctx, c.Account(), id)
@@ -67,7 +68,7 @@ func (s *Server) describeImageAttribute(ctx context.Context, c *Call, in *model.
 // modifyImageAttribute changes the description, the launch permissions or the metadata version of an image.
 func (s *Server) modifyImageAttribute(ctx context.Context, c *Call, in *model.ModifyImageAttributeRequest) (*model.Done, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	var change image.Change
@@ -127,7 +128,7 @@ func permissions(change *image.Change, in *model.ModifyImageAttributeRequest) er
 			case p.OrganizationArn != nil || p.OrganizationalUnitArn != nil:
 				return queryerr.Unsupported("Organizations are not built.")
 			case p.Group != nil && *p.Group != "all":
-				return queryerr.New("InvalidAMIAttributeItemValue", "Invalid attribute item value \"%s\" for userGroup item type.", queryerr.Clip(*p.Group))
+				return queryerr.New("InvalidAMIAttributeItemValue", "Invalid attribute item value \"%s\" for userGroup item type.", errs.Clip(*p.Group))
 			case p.Group != nil:
 				change.Public = new(on)
 			case p.UserId != nil && on:
@@ -143,7 +144,7 @@ func permissions(change *image.Change, in *model.ModifyImageAttributeRequest) er
 // resetImageAttribute removes all launch permissions of an image, so that only its owner can launch it.
 func (s *Server) resetImageAttribute(ctx context.Context, c *Call, in *model.ResetImageAttributeRequest) (*model.Done, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	if a := model.Val(in.Attribute); a != "launchPermission" {
@@ -155,7 +156,7 @@ func (s *Server) resetImageAttribute(ctx context.Context, c *Call, in *model.Res
 // enableImage makes a disabled image available.
 func (s *Server) enableImage(ctx context.Context, c *Call, in *model.EnableImageRequest) (*model.EnableImageResult, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	return &model.EnableImageResult{Return: new(true)}, s.cfg.Images.EnableImage(ctx, c.Account(), id, true)
@@ -164,7 +165,7 @@ func (s *Server) enableImage(ctx context.Context, c *Call, in *model.EnableImage
 // disableImage keeps an image from being launched.
 func (s *Server) disableImage(ctx context.Context, c *Call, in *model.DisableImageRequest) (*model.DisableImageResult, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	return &model.DisableImageResult{Return: new(true)}, s.cfg.Images.EnableImage(ctx, c.Account(), id, false)
@@ -173,7 +174,7 @@ func (s *Server) disableImage(ctx context.Context, c *Call, in *model.DisableIma
 // enableImageDeprecation hides an image from the lists of other accounts, from a time on.
 func (s *Server) enableImageDeprecation(ctx context.Context, c *Call, in *model.EnableImageDeprecationRequest) (*model.EnableImageDeprecationResult, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	return &model.EnableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id, model.Val(in.DeprecateAt))
@@ -182,7 +183,7 @@ func (s *Server) enableImageDeprecation(ctx context.Context, c *Call, in *model.
 // disableImageDeprecation takes a deprecation back.
 func (s *Server) disableImageDeprecation(ctx context.Context, c *Call, in *model.DisableImageDeprecationRequest) (*model.DisableImageDeprecationResult, error) {
 	id := model.Val(in.ImageId)
-	if err := checkIDs(ids.Image, id); err != nil {
+	if err := ids.Require(ids.Image, id); err != nil {
 		return nil, err
 	}
 	return &model.DisableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id, time.Time{})

@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/image"
 	"github.com/aureole-cloud/aureole/core/compute/records"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -22,14 +23,14 @@ func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImage
 	case model.Val(in.Encrypted) || in.KmsKeyId != nil:
 		return nil, queryerr.Unsupported("ImportImage takes no key. Enable EBS encryption by default, or copy the image to encrypt it.")
 	case in.Platform != nil && !strings.EqualFold(*in.Platform, "Linux"):
-		return nil, queryerr.Unsupported("The platform %s is not built.", queryerr.Clip(*in.Platform))
+		return nil, queryerr.Unsupported("The platform %s is not built.", errs.Clip(*in.Platform))
 	case in.LicenseType != nil && *in.LicenseType != "BYOL", len(in.LicenseSpecifications) > 0:
 		return nil, queryerr.Unsupported("Licenses are not built.")
 	}
 	var locations []string
 	for _, d := range in.DiskContainers {
 		if d.SnapshotId != nil {
-			if _, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), queryerr.Clip(*d.SnapshotId)); err != nil {
+			if _, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), errs.Clip(*d.SnapshotId)); err != nil {
 				return nil, err
 			}
 			return nil, queryerr.Unsupported("Importing a snapshot is not built; RegisterImage makes an image of it.")
@@ -120,7 +121,7 @@ func (s *Server) cancelImportTask(ctx context.Context, c *Call, in *model.Cancel
 	if id == "" {
 		return nil, queryerr.Missing("ImportTaskId")
 	}
-	if err := checkIDs(ids.ImportImageTask, id); err != nil && ids.Check(ids.ImportSnapshotTask, id) != nil {
+	if err := ids.Require(ids.ImportImageTask, id); err != nil && ids.Check(ids.ImportSnapshotTask, id) != nil {
 		return nil, err
 	}
 	before, after, err := s.cfg.Images.CancelImport(ctx, c.Account(), id, model.Val(in.CancelReason))

@@ -19,7 +19,7 @@ import (
 // describeInstanceAttribute returns one attribute of an instance.
 func (s *Server) describeInstanceAttribute(ctx context.Context, c *Call, in *model.DescribeInstanceAttributeRequest) (*model.InstanceAttribute, error) {
 	id := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, id); err != nil {
+	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	i, err := s.cfg.Compute.Instance(ctx, c.Account(), id)
@@ -75,7 +75,7 @@ func (s *Server) describeInstanceAttribute(ctx context.Context, c *Call, in *mod
 // modifyInstanceAttribute changes one attribute of an instance.
 func (s *Server) modifyInstanceAttribute(ctx context.Context, c *Call, in *model.ModifyInstanceAttributeRequest) (*model.Done, error) {
 	id := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, id); err != nil {
+	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	if err := nameAttribute(in); err != nil {
@@ -194,7 +194,7 @@ func mappings(maps []model.InstanceBlockDeviceMappingSpecification) (map[string]
 // resetInstanceAttribute resets an attribute to its default.
 func (s *Server) resetInstanceAttribute(ctx context.Context, c *Call, in *model.ResetInstanceAttributeRequest) (*model.Done, error) {
 	id := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, id); err != nil {
+	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	if _, err := s.cfg.Compute.Instance(ctx, c.Account(), id); err != nil {
@@ -208,14 +208,14 @@ func (s *Server) resetInstanceAttribute(ctx context.Context, c *Call, in *model.
 	case "kernel", "ramdisk":
 		return &model.Done{}, nil // always those of the image
 	default:
-		return nil, queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter attribute is invalid. Only kernel, ramdisk and sourceDestCheck can be reset.", queryerr.Clip(a))
+		return nil, queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter attribute is invalid. Only kernel, ramdisk and sourceDestCheck can be reset.", errs.Clip(a))
 	}
 }
 
 // modifyInstanceMetadataOptions changes the metadata options of an instance. They apply immediately.
 func (s *Server) modifyInstanceMetadataOptions(ctx context.Context, c *Call, in *model.ModifyInstanceMetadataOptionsRequest) (*model.ModifyInstanceMetadataOptionsResult, error) {
 	id := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, id); err != nil {
+	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	m := records.MetadataOptions{
@@ -269,9 +269,9 @@ func (s *Server) modifyInstanceCreditSpecification(ctx context.Context, c *Call,
 		case spec.CpuCredits == nil:
 			return nil, queryerr.Missing("InstanceCreditSpecification.CpuCredits")
 		case *spec.CpuCredits != "standard" && *spec.CpuCredits != "unlimited":
-			return nil, queryerr.New("InvalidCpuCredits", "The CPU credits '%s' are invalid. Valid values are standard and unlimited.", queryerr.Clip(*spec.CpuCredits))
+			return nil, queryerr.New("InvalidCpuCredits", "The CPU credits '%s' are invalid. Valid values are standard and unlimited.", errs.Clip(*spec.CpuCredits))
 		case seen[*spec.InstanceId]:
-			return nil, queryerr.New("InvalidInstanceCreditSpecification.DuplicateInstanceId", "The instance ID '%s' is given twice.", queryerr.Clip(*spec.InstanceId))
+			return nil, queryerr.New("InvalidInstanceCreditSpecification.DuplicateInstanceId", "The instance ID '%s' is given twice.", errs.Clip(*spec.InstanceId))
 		default:
 			seen[*spec.InstanceId] = true
 		}
@@ -282,7 +282,7 @@ func (s *Server) modifyInstanceCreditSpecification(ctx context.Context, c *Call,
 	}
 	for i := range in.InstanceCreditSpecifications {
 		spec := &in.InstanceCreditSpecifications[i]
-		err := checkIDs(ids.Instance, *spec.InstanceId)
+		err := ids.Require(ids.Instance, *spec.InstanceId)
 		if err == nil {
 			_, err = s.cfg.Compute.Modify(ctx, c.Account(), *spec.InstanceId, compute.InstanceChange{CPUCredits: spec.CpuCredits})
 		}

@@ -13,7 +13,7 @@ import (
 // it returns the latest output.
 func (s *Server) getConsoleOutput(ctx context.Context, c *Call, in *model.GetConsoleOutputRequest) (*model.GetConsoleOutputResult, error) {
 	id := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, id); err != nil {
+	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	out, err := s.cfg.Compute.ConsoleOutput(ctx, c.Account(), id)
@@ -25,7 +25,7 @@ func (s *Server) getConsoleOutput(ctx context.Context, c *Call, in *model.GetCon
 
 func (s *Server) getConsoleScreenshot(ctx context.Context, c *Call, in *model.GetConsoleScreenshotRequest) (*model.GetConsoleScreenshotResult, error) {
 	id := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, id); err != nil {
+	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	picture, err := s.cfg.Compute.Screenshot(ctx, c.Account(), id, model.Val(in.WakeUp) && !model.Val(in.DryRun))
@@ -35,7 +35,7 @@ func (s *Server) getConsoleScreenshot(ctx context.Context, c *Call, in *model.Ge
 // getPasswordData returns an empty password. Only agents in Windows guests create one.
 func (s *Server) getPasswordData(ctx context.Context, c *Call, in *model.GetPasswordDataRequest) (*model.GetPasswordDataResult, error) {
 	id := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, id); err != nil {
+	if err := ids.Require(ids.Instance, id); err != nil {
 		return nil, err
 	}
 	i, err := s.cfg.Compute.Instance(ctx, c.Account(), id)

@@ -7,6 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -70,7 +71,7 @@ func (s *Server) associatedInstance(ctx context.Context, c *Call, association st
 // setProfile changes the profile of an instance, which is given by its id or by its present association.
 func (s *Server) setProfile(ctx context.Context, c *Call, id, association string, spec *model.IamInstanceProfileSpecification) (_ *model.IamInstanceProfileAssociation, err error) {
 	if association == "" {
-		err = checkIDs(ids.Instance, id)
+		err = ids.Require(ids.Instance, id)
 	} else {
 		id, err = s.associatedInstance(ctx, c, association)
 	}
@@ -134,7 +135,7 @@ func (s *Server) importer(ctx context.Context, c *Call, roleName *string) (iam.P
 		})
 	}
 	if err != nil {
-		err = queryerr.New("InvalidParameter", "The service role %s provided does not exist or does not have sufficient permissions", queryerr.Clip(name))
+		err = queryerr.New("InvalidParameter", "The service role %s provided does not exist or does not have sufficient permissions", errs.Clip(name))
 	}
 	return session.Principal, err
 }

@@ -231,7 +231,7 @@ func checkInstanceIDs(list []string) error {
 	if len(list) == 0 {
 		return queryerr.Combination("No instances specified")
 	}
-	return checkIDs(ids.Instance, list...)
+	return ids.Require(ids.Instance, list...)
 }
 
 // encodeMoves returns the form of state changes in responses.

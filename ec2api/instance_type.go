@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/instancetype"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -56,7 +57,7 @@ var instanceTypeFilters = filter.Set[model.InstanceTypeInfo]{Fields: filter.Fiel
 
 // noInstanceType returns the error for a type that is not in the catalogue.
 func noInstanceType(name string) error {
-	return queryerr.New("InvalidInstanceType", "The following supplied instance types do not exist: [%s]", queryerr.Clip(name))
+	return queryerr.New("InvalidInstanceType", "The following supplied instance types do not exist: [%s]", errs.Clip(name))
 }
 
 // describeInstanceTypes lists the instance types of the catalogue.

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/keypair"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -66,7 +67,7 @@ func (s *Server) deleteKeyPair(ctx context.Context, c *Call, in *model.DeleteKey
 	case name != "" && id != "":
 		return nil, queryerr.Combination("The parameters KeyName and KeyPairId cannot be used together.")
 	case id != "":
-		if err := checkIDs(ids.KeyPair, id); err != nil {
+		if err := ids.Require(ids.KeyPair, id); err != nil {
 			return nil, err
 		}
 	}
@@ -96,7 +97,7 @@ func (s *Server) describeKeyPairs(ctx context.Context, c *Call, in *model.Descri
 	default:
 		l.id, l.asked = func(p *keypair.Tagged) string { return p.Name }, in.KeyNames
 		l.absent = func(name string) error {
-			return queryerr.New(string(keypair.NotFound), "The key pair '%s' does not exist", queryerr.Clip(name))
+			return queryerr.New(string(keypair.NotFound), "The key pair '%s' does not exist", errs.Clip(name))
 		}
 	}
 	if pairs, _, err = l.answer(c); err != nil {

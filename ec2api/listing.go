@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -128,7 +129,7 @@ func (l listing[T]) indexedIDs(filters []model.Filter) (best []string, ok bool) 
 // named returns the items with the IDs in the request, without duplicates.
 func (l listing[T]) named() ([]T, error) {
 	if l.kind != "" {
-		if err := checkIDs(l.kind, l.asked...); err != nil {
+		if err := ids.Require(l.kind, l.asked...); err != nil {
 			return nil, err
 		}
 	}
@@ -176,7 +177,7 @@ func pageOf(c *Call) (after string, size int, err error) {
 	if token := model.Val(c.common.NextToken); token != "" {
 		var ok bool
 		if after, ok = openToken(c, token); !ok {
-			return "", 0, queryerr.New(queryerr.InvalidNextToken, "The token '%s' is invalid", queryerr.Clip(token))
+			return "", 0, queryerr.New(queryerr.InvalidNextToken, "The token '%s' is invalid", errs.Clip(token))
 		}
 	}
 	switch {

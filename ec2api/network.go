@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/model"
@@ -89,7 +90,7 @@ func noIPv6(asked ...bool) error {
 func noIPAM(pools ...*string) error {
 	for _, p := range pools {
 		if p != nil {
-			return queryerr.New("InvalidIpamPoolId.NotFound", "The ipam-pool ID '%s' does not exist", queryerr.Clip(*p))
+			return queryerr.New("InvalidIpamPoolId.NotFound", "The ipam-pool ID '%s' does not exist", errs.Clip(*p))
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -101,7 +102,7 @@ func (s *Server) createNetworkInterface(ctx context.Context, c *Call, in *model.
 		return nil, queryerr.Unsupported("Prefixes of network interfaces are not supported.")
 	}
 	if t := model.Val(in.InterfaceType); t != "" && t != "interface" {
-		return nil, queryerr.Unsupported("Network interfaces of type '%s' are not supported.", queryerr.Clip(t))
+		return nil, queryerr.Unsupported("Network interfaces of type '%s' are not supported.", errs.Clip(t))
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "network-interface")
 	if err != nil {

@@ -12,7 +12,7 @@ import (
 // describeNetworkInterfaceAttribute returns one attribute of a network interface.
 func (s *Server) describeNetworkInterfaceAttribute(_ context.Context, c *Call, in *model.DescribeNetworkInterfaceAttributeRequest) (*model.DescribeNetworkInterfaceAttributeResult, error) {
 	id := model.Val(in.NetworkInterfaceId)
-	if err := checkIDs(ids.NetworkInterface, id); err != nil {
+	if err := ids.Require(ids.NetworkInterface, id); err != nil {
 		return nil, err
 	}
 	n := s.network.Interface(id)
@@ -81,7 +81,7 @@ func (s *Server) resetNetworkInterfaceAttribute(ctx context.Context, c *Call, in
 // modifyPrimaryInterface changes attributes of an instance that belong to its network interface. It returns an error if
 // there are several interfaces.
 func (s *Server) modifyPrimaryInterface(ctx context.Context, c *Call, id string, in *model.ModifyInstanceAttributeRequest) error {
-	if err := checkIDs(ids.SecurityGroup, in.Groups...); err != nil {
+	if err := ids.Require(ids.SecurityGroup, in.Groups...); err != nil {
 		return err
 	}
 	if _, err := s.cfg.Compute.Instance(ctx, c.Account(), id); err != nil {

@@ -110,7 +110,7 @@ func (s *Server) modifyInstancePlacement(ctx context.Context, c *Call, in *model
 		return nil, queryerr.Unsupported("Dedicated hosts are not built.")
 	}
 	p, err := launch.Placement(model.Val(in.GroupId), model.Val(in.GroupName), model.Val(in.PartitionNumber))
-	if err = cmp.Or(checkIDs(ids.Instance, model.Val(in.InstanceId)), err); err != nil {
+	if err = cmp.Or(ids.Require(ids.Instance, model.Val(in.InstanceId)), err); err != nil {
 		return nil, err
 	}
 	if p.Group == "" && len(c.form.Pairs("GroupName")) == 0 {

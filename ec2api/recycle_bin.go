@@ -21,7 +21,7 @@ func (s *Server) listBin(ctx context.Context, c *Call, kind ids.Kind, asked []st
 }
 
 func (s *Server) restoreFromBin(ctx context.Context, c *Call, kind ids.Kind, id *string) (recyclebin.Item, error) {
-	if err := checkIDs(kind, model.Val(id)); err != nil {
+	if err := ids.Require(kind, model.Val(id)); err != nil {
 		return recyclebin.Item{}, err
 	}
 	return s.cfg.RecycleBin.Restore(ctx, c.Account(), *id)

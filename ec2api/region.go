@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -22,7 +23,7 @@ func (s *Server) describeRegions(_ context.Context, c *Call, in *model.DescribeR
 		id:    func(r *model.Region) string { return model.Val(r.RegionName) },
 		asked: in.RegionNames,
 		absent: func(name string) error {
-			return queryerr.New(queryerr.InvalidParameterValue, "Invalid region names: [%s]", queryerr.Clip(name))
+			return queryerr.New(queryerr.InvalidParameterValue, "Invalid region names: [%s]", errs.Clip(name))
 		},
 		filters: regionFilters,
 	}.answer(c)
@@ -48,7 +49,7 @@ func (s *Server) describeAvailabilityZones(_ context.Context, c *Call, in *model
 	l := listing[model.AvailabilityZone]{
 		items: zones, id: func(z *model.AvailabilityZone) string { return model.Val(z.ZoneName) }, asked: in.ZoneNames,
 		absent: func(name string) error {
-			return queryerr.New(queryerr.InvalidParameterValue, "Invalid availability zone: [%s]", queryerr.Clip(name))
+			return queryerr.New(queryerr.InvalidParameterValue, "Invalid availability zone: [%s]", errs.Clip(name))
 		},
 		filters: zoneFilters,
 	}
@@ -82,7 +83,7 @@ func (s *Server) describeAccountAttributes(_ context.Context, c *Call, in *model
 	}
 	for _, name := range in.AttributeNames {
 		if !slices.ContainsFunc(all, func(a struct{ name, value string }) bool { return a.name == name }) {
-			return nil, queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter attributeName is invalid. Unknown attribute name.", queryerr.Clip(name))
+			return nil, queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter attributeName is invalid. Unknown attribute name.", errs.Clip(name))
 		}
 	}
 	out := &model.DescribeAccountAttributesResult{}

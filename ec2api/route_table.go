@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -85,7 +86,7 @@ func target(spec *network.RouteSpec, gateway, nat *string, others ...*string) er
 	spec.Gateway, spec.NATGateway = model.Val(gateway), model.Val(nat)
 	for _, p := range others {
 		if p != nil {
-			spec.Other = queryerr.Clip(*p)
+			spec.Other = errs.Clip(*p)
 		}
 	}
 	return nil

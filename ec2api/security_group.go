@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -150,7 +151,7 @@ func ruleSpecs(perms []model.IpPermission) ([]network.RuleSpec, error) {
 		}
 		for _, r := range p.UserIdGroupPairs {
 			if r.VpcPeeringConnectionId != nil {
-				return nil, queryerr.New("InvalidVpcPeeringConnectionID.NotFound", "The vpcPeeringConnection ID '%s' does not exist", queryerr.Clip(*r.VpcPeeringConnectionId))
+				return nil, queryerr.New("InvalidVpcPeeringConnectionID.NotFound", "The vpcPeeringConnection ID '%s' does not exist", errs.Clip(*r.VpcPeeringConnectionId))
 			}
 			add(func(spec *network.RuleSpec) {
 				spec.Group, spec.GroupName, spec.Owner, spec.Description = model.Val(r.GroupId), model.Val(r.GroupName), model.Val(r.UserId), r.Description

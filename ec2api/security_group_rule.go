@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -159,7 +160,7 @@ func (s *Server) modifySecurityGroupRules(ctx context.Context, c *Call, in *mode
 		case peers == 0:
 			return nil, queryerr.New(queryerr.MissingParameter, "The request must contain exactly one of: cidrIp, cidrIpv6, prefixListId, or referencedGroupId")
 		case peers > 1:
-			return nil, queryerr.Combination("Exactly one of CidrIpv4, CidrIpv6, PrefixListId and ReferencedGroupId must be specified for rule %s.", queryerr.Clip(model.Val(u.SecurityGroupRuleId)))
+			return nil, queryerr.Combination("Exactly one of CidrIpv4, CidrIpv6, PrefixListId and ReferencedGroupId must be specified for rule %s.", errs.Clip(model.Val(u.SecurityGroupRuleId)))
 		}
 		changes = append(changes, network.RuleChange{Rule: model.Val(u.SecurityGroupRuleId), Spec: network.RuleSpec{
 			Protocol: model.Val(r.IpProtocol), From: r.FromPort, To: r.ToPort, IPv4: model.Val(r.CidrIpv4), IPv6: model.Val(r.CidrIpv6),
@@ -192,7 +193,7 @@ func (s *Server) updateSecurityGroupRuleDescriptionsEgress(ctx context.Context, 
 func (s *Server) describeSecurityGroupRules(ctx context.Context, c *Call, in *model.DescribeSecurityGroupRulesRequest) (*model.DescribeSecurityGroupRulesResult, error) {
 	for i := range c.common.Filters { // AWS checks the IDs only in this filter
 		if f := &c.common.Filters[i]; model.Val(f.Name) == "group-id" {
-			if err := checkIDs(ids.SecurityGroup, slices.DeleteFunc(slices.Clone(f.Values), func(v string) bool { return !filter.Plain(v) })...); err != nil {
+			if err := ids.Require(ids.SecurityGroup, slices.DeleteFunc(slices.Clone(f.Values), func(v string) bool { return !filter.Plain(v) })...); err != nil {
 				return nil, err
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 	"github.com/aureole-cloud/aureole/core/ec2policy"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/tags"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
@@ -42,7 +43,7 @@ var snapshotFilters = filter.Set[model.Snapshot]{
 func (s *Server) describeSnapshots(ctx context.Context, c *Call, in *model.DescribeSnapshotsRequest) (*model.DescribeSnapshotsResult, error) {
 	for _, o := range slices.Concat(in.OwnerIds, in.RestorableByUserIds) {
 		if !knownOwner(o) && o != "all" {
-			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", queryerr.Clip(o))
+			return nil, queryerr.New("InvalidUserID.Malformed", "Invalid user id: \"%s\"", errs.Clip(o))
 		}
 	}
 	c.common.MaxResults = countOrNil(model.Val(in.MaxResults)) // the EBS CSI driver sends 0 for no limit
@@ -73,7 +74,7 @@ func (s *Server) describeSnapshots(ctx context.Context, c *Call, in *model.Descr
 // createSnapshot makes a snapshot of a volume.
 func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSnapshotRequest) (*model.Snapshot, error) {
 	id := model.Val(in.VolumeId)
-	if err := checkIDs(ids.Volume, id); err != nil {
+	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "snapshot")
@@ -90,7 +91,7 @@ func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSn
 // createSnapshots makes snapshots of an instance's volumes at one instant.
 func (s *Server) createSnapshots(ctx context.Context, c *Call, in *model.CreateSnapshotsRequest) (*model.CreateSnapshotsResult, error) {
 	of := model.Val(in.InstanceSpecification)
-	if err := cmp.Or(checkIDs(ids.Instance, model.Val(of.InstanceId)), checkIDs(ids.Volume, of.ExcludeDataVolumeIds...)); err != nil {
+	if err := cmp.Or(ids.Require(ids.Instance, model.Val(of.InstanceId)), ids.Require(ids.Volume, of.ExcludeDataVolumeIds...)); err != nil {
 		return nil, err
 	}
 	given, err := tagsFor(in.TagSpecifications, "snapshot")
@@ -118,7 +119,7 @@ func (s *Server) createSnapshots(ctx context.Context, c *Call, in *model.CreateS
 // copySnapshot copies a snapshot. SDKs add PresignedUrl and DestinationRegion by themselves; one region needs neither.
 func (s *Server) copySnapshot(ctx context.Context, c *Call, in *model.CopySnapshotRequest) (*model.CopySnapshotResult, error) {
 	id := model.Val(in.SourceSnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "snapshot")
@@ -145,7 +146,7 @@ func (s *Server) checkSourceRegion(region *string) error {
 // deleteSnapshot deletes a snapshot that is not locked and that no image has.
 func (s *Server) deleteSnapshot(ctx context.Context, c *Call, in *model.DeleteSnapshotRequest) (*model.Done, error) {
 	id := model.Val(in.SnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	return done(s.cfg.Snapshots.DeleteSnapshot(ctx, c.Account(), id))

@@ -18,7 +18,7 @@ const volumePermission = "createVolumePermission"
 // describeSnapshotAttribute returns one attribute of a snapshot.
 func (s *Server) describeSnapshotAttribute(ctx context.Context, c *Call, in *model.DescribeSnapshotAttributeRequest) (*model.DescribeSnapshotAttributeResult, error) {
 	id := model.Val(in.SnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	p, err := s.cfg.Snapshots.Snapshot(ctx, c.Account(), id)
@@ -44,7 +44,7 @@ func (s *Server) describeSnapshotAttribute(ctx context.Context, c *Call, in *mod
 // modifySnapshotAttribute changes who may use a snapshot. Requests say so in the same two ways as for images.
 func (s *Server) modifySnapshotAttribute(ctx context.Context, c *Call, in *model.ModifySnapshotAttributeRequest) (*model.Done, error) {
 	id := model.Val(in.SnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	if a := model.Val(in.Attribute); a != "" && a != volumePermission {
@@ -74,7 +74,7 @@ func (s *Server) modifySnapshotAttribute(ctx context.Context, c *Call, in *model
 // resetSnapshotAttribute makes a snapshot private.
 func (s *Server) resetSnapshotAttribute(ctx context.Context, c *Call, in *model.ResetSnapshotAttributeRequest) (*model.Done, error) {
 	id := model.Val(in.SnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	if a := model.Val(in.Attribute); a != volumePermission {
@@ -98,7 +98,7 @@ func encodeLock(p *records.Snapshot, now time.Time) model.LockedSnapshotsInfo {
 // lockSnapshot keeps a snapshot from being deleted for a time.
 func (s *Server) lockSnapshot(ctx context.Context, c *Call, in *model.LockSnapshotRequest) (*model.LockSnapshotResult, error) {
 	id := model.Val(in.SnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	asked := records.Lock{Mode: model.Val(in.LockMode), Days: model.Val(in.LockDuration), CoolOff: model.Val(in.CoolOffPeriod)}
@@ -119,7 +119,7 @@ func (s *Server) lockSnapshot(ctx context.Context, c *Call, in *model.LockSnapsh
 // unlockSnapshot removes the lock of a snapshot.
 func (s *Server) unlockSnapshot(ctx context.Context, c *Call, in *model.UnlockSnapshotRequest) (*model.UnlockSnapshotResult, error) {
 	id := model.Val(in.SnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	return &model.UnlockSnapshotResult{SnapshotId: &id}, s.cfg.Snapshots.UnlockSnapshot(ctx, c.Account(), id)
@@ -147,7 +147,7 @@ func (s *Server) describeLockedSnapshots(ctx context.Context, c *Call, in *model
 // modifySnapshotTier archives a snapshot.
 func (s *Server) modifySnapshotTier(ctx context.Context, c *Call, in *model.ModifySnapshotTierRequest) (*model.ModifySnapshotTierResult, error) {
 	id := model.Val(in.SnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	p, err := s.cfg.Snapshots.ArchiveSnapshot(ctx, c.Account(), id)
@@ -160,7 +160,7 @@ func (s *Server) modifySnapshotTier(ctx context.Context, c *Call, in *model.Modi
 // restoreSnapshotTier makes an archived snapshot usable.
 func (s *Server) restoreSnapshotTier(ctx context.Context, c *Call, in *model.RestoreSnapshotTierRequest) (*model.RestoreSnapshotTierResult, error) {
 	id := model.Val(in.SnapshotId)
-	if err := checkIDs(ids.Snapshot, id); err != nil {
+	if err := ids.Require(ids.Snapshot, id); err != nil {
 		return nil, err
 	}
 	permanent := model.Val(in.PermanentRestore)

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryserver"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
 	"github.com/aureole-cloud/aureole/core/controlstore"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/ec2api/filter"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
@@ -99,11 +100,11 @@ func (c *Call) checkCommon() error {
 	if t := c.common.ClientToken; t != nil {
 		if len(*t) > maxTokenLen {
 			return queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter clientToken is invalid. It may have at most %d characters.",
-				queryerr.Clip(*t), maxTokenLen)
+				errs.Clip(*t), maxTokenLen)
 		}
 		for i := range len(*t) {
 			if ch := (*t)[i]; ch < ' ' || ch > '~' {
-				return queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter clientToken is invalid. It may only contain ASCII characters.", queryerr.Clip(*t))
+				return queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter clientToken is invalid. It may only contain ASCII characters.", errs.Clip(*t))
 			}
 		}
 	}

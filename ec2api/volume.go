@@ -63,7 +63,7 @@ var volumeFilters = filter.Set[model.Volume]{
 // deleteVolume deletes a volume that is not attached to an instance.
 func (s *Server) deleteVolume(ctx context.Context, c *Call, in *model.DeleteVolumeRequest) (*model.Done, error) {
 	id := model.Val(in.VolumeId)
-	if err := checkIDs(ids.Volume, id); err != nil {
+	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	return &model.Done{}, s.cfg.Compute.DeleteVolume(ctx, c.Account(), id)
@@ -88,7 +88,7 @@ func (s *Server) describeVolumes(ctx context.Context, c *Call, in *model.Describ
 // describeVolumeAttribute returns one attribute of a volume.
 func (s *Server) describeVolumeAttribute(ctx context.Context, c *Call, in *model.DescribeVolumeAttributeRequest) (*model.DescribeVolumeAttributeResult, error) {
 	id := model.Val(in.VolumeId)
-	if err := checkIDs(ids.Volume, id); err != nil {
+	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	v, err := s.cfg.Compute.Volume(ctx, c.Account(), id)
@@ -171,7 +171,7 @@ func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolu
 	if err != nil {
 		return nil, err
 	}
-	if err := checkIDs(ids.Snapshot, nonEmpty(model.Val(in.SnapshotId))...); err != nil {
+	if err := ids.Require(ids.Snapshot, nonEmpty(model.Val(in.SnapshotId))...); err != nil {
 		return nil, err
 	}
 	tagged, err := tagsFor(in.TagSpecifications, "volume")
@@ -202,11 +202,11 @@ func encodeAttachedVolume(instance string, d *records.Disk) *model.VolumeAttachm
 // attachVolume attaches a volume to a running or stopped instance.
 func (s *Server) attachVolume(ctx context.Context, c *Call, in *model.AttachVolumeRequest) (*model.VolumeAttachment, error) {
 	id := model.Val(in.VolumeId)
-	if err := checkIDs(ids.Volume, id); err != nil {
+	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	instance := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, instance); err != nil {
+	if err := ids.Require(ids.Instance, instance); err != nil {
 		return nil, err
 	}
 	disk, err := s.cfg.Compute.AttachVolume(ctx, c.Who, id, instance, model.Val(in.Device))
@@ -216,11 +216,11 @@ func (s *Server) attachVolume(ctx context.Context, c *Call, in *model.AttachVolu
 // detachVolume detaches a volume. Force takes it from a guest that does not answer.
 func (s *Server) detachVolume(ctx context.Context, c *Call, in *model.DetachVolumeRequest) (*model.VolumeAttachment, error) {
 	id := model.Val(in.VolumeId)
-	if err := checkIDs(ids.Volume, id); err != nil {
+	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	instance := model.Val(in.InstanceId)
-	if err := checkIDs(ids.Instance, nonEmpty(instance)...); err != nil {
+	if err := ids.Require(ids.Instance, nonEmpty(instance)...); err != nil {
 		return nil, err
 	}
 	instance, disk, err := s.cfg.Compute.DetachVolume(ctx, c.Account(), id, instance, model.Val(in.Device), model.Val(in.Force))
@@ -233,7 +233,7 @@ func (s *Server) detachVolume(ctx context.Context, c *Call, in *model.DetachVolu
 // modifyVolumeAttribute sets AutoEnableIO.
 func (s *Server) modifyVolumeAttribute(ctx context.Context, c *Call, in *model.ModifyVolumeAttributeRequest) (*model.Done, error) {
 	id := model.Val(in.VolumeId)
-	if err := checkIDs(ids.Volume, id); err != nil {
+	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	if in.AutoEnableIO == nil || in.AutoEnableIO.Value == nil {
@@ -245,7 +245,7 @@ func (s *Server) modifyVolumeAttribute(ctx context.Context, c *Call, in *model.M
 // enableVolumeIO has nothing to do for a volume that works, and can do nothing for another.
 func (s *Server) enableVolumeIO(ctx context.Context, c *Call, in *model.EnableVolumeIORequest) (*model.Done, error) {
 	id := model.Val(in.VolumeId)
-	if err := checkIDs(ids.Volume, id); err != nil {
+	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	v, err := s.cfg.Compute.Volume(ctx, c.Account(), id)
@@ -286,7 +286,7 @@ func timeOrNil(ms int64) *time.Time {
 // modifyVolume grows a volume or changes its type or limits, also while it is in use.
 func (s *Server) modifyVolume(ctx context.Context, c *Call, in *model.ModifyVolumeRequest) (*model.ModifyVolumeResult, error) {
 	id := model.Val(in.VolumeId)
-	if err := checkIDs(ids.Volume, id); err != nil {
+	if err := ids.Require(ids.Volume, id); err != nil {
 		return nil, err
 	}
 	v, err := s.cfg.Compute.ModifyVolume(ctx, c.Account(), id, compute.DiskRequest{SizeGiB: in.Size, Type: model.Val(in.VolumeType), IOPS: in.Iops, Throughput: in.Throughput}, in.MultiAttachEnabled)

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/core/tags"
@@ -56,7 +57,7 @@ func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequ
 	case "host": // only valid for instances
 		return nil, queryerr.Value("instanceTenancy", t)
 	default:
-		return nil, queryerr.Unsupported("The tenancy '%s' is not supported.", queryerr.Clip(t))
+		return nil, queryerr.Unsupported("The tenancy '%s' is not supported.", errs.Clip(t))
 	}
 	if in.CidrBlock == nil {
 		return nil, queryerr.New(queryerr.MissingParameter, "Either 'cidrBlock' or 'ipv4IpamPoolId' should be provided.")
@@ -125,7 +126,7 @@ func (s *Server) describeVpcAttribute(ctx context.Context, c *Call, in *model.De
 		return nil, err
 	}
 	id := model.Val(in.VpcId)
-	if err := checkIDs(ids.VPC, id); err != nil {
+	if err := ids.Require(ids.VPC, id); err != nil {
 		return nil, err
 	}
 	v := s.network.VPC(id)

@@ -7,7 +7,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
@@ -64,7 +64,7 @@ func (c *call) checkARNs() error {
 		{"OpenIDConnectProviderArn", iam.KindProvider, iam.KindProvider}, {"PolicySourceArn", iam.KindUser, iam.KindRole}, {"Arn", iam.KindUser, iam.KindPolicy},
 	} {
 		if arn := c.form.Get(p.name); arn != "" && (kindOfARN(arn) < p.first || kindOfARN(arn) > p.last) {
-			return invalidInput("ARN %s is not valid.", queryerr.Clip(arn))
+			return invalidInput("ARN %s is not valid.", errs.Clip(arn))
 		}
 	}
 	return nil

@@ -70,7 +70,7 @@ func or[T any](p *T, byDefault T) T { return *cmp.Or(p, &byDefault) }
 
 func (s *server) decodeAssumption(c *call, role, name *string, seconds *int) (a iam.AssumeRole, err error) {
 	if account, _ := iam.SplitARN(*role); iam.CheckAccountID(account) != nil {
-		return a, queryerr.New(queryerr.ValidationError, "%s is invalid", queryerr.Clip(*role))
+		return a, queryerr.New(queryerr.ValidationError, "%s is invalid", errs.Clip(*role))
 	}
 	if name == nil {
 		return a, queryerr.New(queryerr.ValidationError, "1 validation error detected: Value null at 'roleSessionName' failed to satisfy constraint: Member must not be null")

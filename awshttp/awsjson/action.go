@@ -33,7 +33,7 @@ func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action
 		in := new(In)
 		if err := json.Unmarshal([]byte(cmp.Or(body, "{}")), in); err != nil {
 			if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
-				return nil, errs.New(errs.Invalid, "SerializationException", "The value at '%s' has the wrong type.", queryerr.Clip(wrong.Field))
+				return nil, errs.New(errs.Invalid, "SerializationException", "The value at '%s' has the wrong type.", errs.Clip(wrong.Field))
 			}
 			return nil, errs.New(errs.Invalid, "SerializationException", "The request is not valid JSON, or a blob is not valid base64.")
 		}
@@ -41,7 +41,7 @@ func Do[In, Out any](f func(context.Context, *Request, *In) (Out, error)) Action
 		strict.DisallowUnknownFields()
 		if err := strict.Decode(new(In)); err != nil {
 			return nil, errs.New(errs.Invalid, invalid, "This server does not support the parameter %s.",
-				queryerr.Clip(strings.TrimPrefix(err.Error(), "json: unknown field ")))
+				errs.Clip(strings.TrimPrefix(err.Error(), "json: unknown field ")))
 		}
 		if at, must := check(reflect.ValueOf(in), ""); must != "" { // the value is not shown: it may be a secret
 			return nil, errs.New(errs.Invalid, invalid, "1 validation error detected: Value at '%s' failed to satisfy constraint: Member must %s", at[1:], must)

@@ -26,7 +26,6 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp"
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
-	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/sigv4"
 )
@@ -158,7 +157,7 @@ func (s *Server) run(r *Request, e *awshttp.Event, tooLarge bool) (out any, err 
 		return nil, unauthenticated(err)
 	}
 	if action == nil {
-		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.", queryerr.Clip(target))
+		return nil, errs.New(errs.Invalid, "UnknownOperationException", "This server does not have the action %s.", errs.Clip(target))
 	}
 	r.Who.Facts = r
 	r.Who.MarkUsed(s.api.SigningName, r.Start)

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 )
 
 // Constraint is what the API model requires of a value.
@@ -39,7 +40,7 @@ func NewPattern(text string) *Pattern {
 // Check records which constraint a parameter breaks, in the words of services of the dialect AWS.
 func (d *Decoder) Check(n *Node, name string, required bool, c *Constraint) {
 	kid := cmp.Or(n.kids[name], &Node{name: name, up: n})
-	field, value, rule := queryerr.Name(kid.path()), "'"+queryerr.Clip(kid.value)+"' ", ""
+	field, value, rule := queryerr.Name(kid.path()), "'"+errs.Clip(kid.value)+"' ", ""
 	size, what := utf8.RuneCountInString(kid.value), "length"
 	switch c.Type {
 	case "integer":

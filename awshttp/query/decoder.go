@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 )
 
 // Decoder reads typed values from a form. It keeps the first error and continues, so that the code that uses it needs no
@@ -31,7 +32,7 @@ func (d *Decoder) Root() *Node { return &d.form.root }
 // returns the first error of a value.
 func (d *Decoder) Err() error {
 	if u := d.form.root.unread(); u != nil {
-		return queryerr.New(queryerr.UnknownParameter, "The parameter %s is not recognized", queryerr.Clip(u.path()))
+		return queryerr.New(queryerr.UnknownParameter, "The parameter %s is not recognized", errs.Clip(u.path()))
 	}
 	if n := len(d.broken); n > 0 {
 		return queryerr.New(queryerr.ValidationError, "%d validation error%s detected: %s", n, "s"[:min(n-1, 1)], strings.Join(d.broken[:min(n, 20)], "; "))
@@ -96,7 +97,7 @@ func (d *Decoder) Sized(n *Node, name string, least, most int) *string {
 	if s != nil {
 		if l := utf8.RuneCountInString(*s); l < least || l > most {
 			d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. It must have between %d and %d characters.",
-				queryerr.Clip(*s), queryerr.Name(n.kids[name].path()), least, most))
+				errs.Clip(*s), queryerr.Name(n.kids[name].path()), least, most))
 		}
 	}
 	return s
@@ -115,7 +116,7 @@ func (d *Decoder) Bool(n *Node, name string) *bool {
 		return new(false)
 	}
 	d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected true or false.",
-		queryerr.Clip(kid.value), queryerr.Name(kid.path())))
+		errs.Clip(kid.value), queryerr.Name(kid.path())))
 	return nil
 }
 
@@ -138,7 +139,7 @@ func (d *Decoder) integer(kid *Node, least, most int) *int {
 	switch {
 	case err != nil:
 		d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected an integer.",
-			queryerr.Clip(kid.value), queryerr.Name(kid.path())))
+			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	case int(v) < least:
 		d.fail(queryerr.Low(kid.path(), int(v), least))
@@ -157,7 +158,7 @@ func (d *Decoder) Long(n *Node, name string) *int64 {
 	v, err := strconv.ParseInt(kid.value, 10, 64)
 	if err != nil {
 		d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected an integer.",
-			queryerr.Clip(kid.value), queryerr.Name(kid.path())))
+			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	}
 	return &v
@@ -172,7 +173,7 @@ func (d *Decoder) Float(n *Node, name string) *float64 {
 	v, err := strconv.ParseFloat(kid.value, 64)
 	if err != nil || math.IsNaN(v) || math.IsInf(v, 0) {
 		d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected a number.",
-			queryerr.Clip(kid.value), queryerr.Name(kid.path())))
+			errs.Clip(kid.value), queryerr.Name(kid.path())))
 		return nil
 	}
 	return &v
@@ -194,7 +195,7 @@ func (d *Decoder) Time(n *Node, name string) *time.Time {
 		}
 	}
 	d.fail(queryerr.New(queryerr.InvalidParameterValue, "Value (%s) for parameter %s is invalid. Expected a timestamp in ISO 8601 format.",
-		queryerr.Clip(kid.value), queryerr.Name(kid.path())))
+		errs.Clip(kid.value), queryerr.Name(kid.path())))
 	return nil
 }
 
@@ -309,7 +310,7 @@ func (d *Decoder) Unsupported(n *Node, name string, harmless ...string) {
 func (d *Decoder) unsupported(n *Node, harmless []string) {
 	n.read = true
 	if n.set && n.value != "" && !slices.ContainsFunc(harmless, func(v string) bool { return strings.EqualFold(v, n.value) }) {
-		d.fail(queryerr.Unsupported("The value %s of the parameter %s is not supported.", queryerr.Clip(n.value), n.path()))
+		d.fail(queryerr.Unsupported("The value %s of the parameter %s is not supported.", errs.Clip(n.value), n.path()))
 	}
 	for _, kid := range n.order {
 		d.unsupported(kid, harmless)

@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 )
 
 // Limits of a request.
@@ -119,7 +120,7 @@ func (f *Form) parse(raw string) error {
 func malformed(format string, args ...any) error {
 	for i := range args {
 		if s, ok := args[i].(string); ok {
-			args[i] = queryerr.Clip(s)
+			args[i] = errs.Clip(s)
 		}
 	}
 	return queryerr.New(queryerr.MalformedQueryString, "The query string is malformed: "+format, args...)

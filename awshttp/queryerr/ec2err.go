@@ -48,7 +48,7 @@ func Missing(param string) *Error {
 
 // Value returns the error for an invalid value of a parameter.
 func Value(param, value string) *Error {
-	return New(InvalidParameterValue, "Value (%s) for parameter %s is invalid.", Clip(value), Name(param))
+	return New(InvalidParameterValue, "Value (%s) for parameter %s is invalid.", errs.Clip(value), Name(param))
 }
 
 // Low returns the error for a number that is too small. Like EC2, the message names the minimum, although that is allowed:
@@ -78,9 +78,4 @@ func Combination(format string, args ...any) *Error {
 // Unsupported returns the error for a feature of EC2 that this server does not have.
 func Unsupported(format string, args ...any) *Error {
 	return New(UnsupportedOperation, format, args...)
-}
-
-// Clip shortens text that came from a client and makes it printable, for use in a message.
-func Clip(s string) string {
-	return errs.Clip(s)
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/queryauth"
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
 	"github.com/aureole-cloud/aureole/awshttp/queryxml"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/sigv4"
 )
@@ -193,7 +194,7 @@ func (r *exchange) run(ctx context.Context, body string, tooLarge bool) (Result,
 	case form.Action == "":
 		return nil, queryerr.New(queryerr.MissingAction, "The request must contain the parameter Action")
 	case !known:
-		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not valid for this web service.", queryerr.Clip(form.Action))
+		return nil, queryerr.New(queryerr.InvalidAction, "The action %s is not valid for this web service.", errs.Clip(form.Action))
 	}
 	return r.service.Run(ctx, &r.Request, form)
 }

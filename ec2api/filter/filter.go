@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/aureole-cloud/aureole/awshttp/queryerr"
+	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
@@ -51,7 +52,7 @@ func (s Set[T]) Compile(filters []model.Filter) (Matcher[T], error) {
 		case !ok:
 			return m, Invalid(name)
 		case len(f.Values) > MaxValues:
-			return m, queryerr.New("FilterLimitExceeded", "The filter '%s' has more than %d values.", queryerr.Clip(name), MaxValues)
+			return m, queryerr.New("FilterLimitExceeded", "The filter '%s' has more than %d values.", errs.Clip(name), MaxValues)
 		}
 		c := condition[T]{values: values, any: make([]pattern, len(f.Values))}
 		for i, v := range f.Values {
@@ -64,7 +65,7 @@ func (s Set[T]) Compile(filters []model.Filter) (Matcher[T], error) {
 
 // Invalid returns the error for a filter that does not exist.
 func Invalid(name string) error {
-	return queryerr.New(queryerr.InvalidParameterValue, "The filter '%s' is invalid", queryerr.Clip(name))
+	return queryerr.New(queryerr.InvalidParameterValue, "The filter '%s' is invalid", errs.Clip(name))
 }
 
 func (s Set[T]) values(name string) (func(*T) []string, bool) {
