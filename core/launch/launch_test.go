@@ -125,7 +125,7 @@ func newRegion(t *testing.T) *region {
 	testutil.Must(t, errors.Join(err, nets.Ensure(ctx, account)))
 
 	parts := []image.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
-	spec := image.ImageSpec{Name: "image", SizeGiB: 8, IMDS: "v2.0", Public: true, Tags: tags.Set{{Key: "/aws/service/linux"}}}
+	spec := image.Spec{Name: "image", SizeGiB: 8, IMDS: "v2.0", Public: true, Tags: tags.Set{{Key: "/aws/service/linux"}}}
 	img := testutil.MustGet(services.Images.AddImage(ctx, account, spec, func() (p image.Part, err error) {
 		if len(parts) == 0 {
 			return p, io.EOF
