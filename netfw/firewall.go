@@ -28,9 +28,21 @@ func (n *network) firewall(want *Network, desired map[string]Interface) nft.Fire
 	return f
 }
 
-// filtered returns the subnets that have an ACL, and interfaces on this host.
+// filtered returns the subnets that have interfaces on this host, and an ACL or routes for the firewall to enforce.
 func (n *network) filtered(want *Network, desired map[string]Interface) (all []nft.Subnet) {
-	if len(want.ACLs) == 0 {
+	for _, s := range want.Subnets {
+		out := nft.Subnet{ID: s.ID, Blocks: []netip.Prefix{s.CIDR}, Routes: want.uplinkRoutes(s.ID)}
+		if acl, ok := want.ACLs[s.ID]; ok {
+			out.ACL = &ACL{Ingress: slices.Clone(acl.Ingress), Egress: slices.Clone(acl.Egress)}
+		} else if out.Routes == nil {
+			continue
+		}
+		if s.IPv6.IsValid() {
+			out.Blocks = append(out.Blocks, s.IPv6)
+		}
+		all = append(all, out)
+	}
+	if len(all) == 0 {
 		return nil
 	}
 	taps := map[string][]string{}
@@ -39,18 +51,10 @@ func (n *network) filtered(want *Network, desired map[string]Interface) (all []n
 			taps[i.Subnet] = append(taps[i.Subnet], TapName(n.host.cfg.Prefix, i.ID))
 		}
 	}
-	for _, s := range want.Subnets {
-		acl, ok := want.ACLs[s.ID]
-		if !ok || taps[s.ID] == nil {
-			continue
-		}
-		blocks := []netip.Prefix{s.CIDR}
-		if s.IPv6.IsValid() {
-			blocks = append(blocks, s.IPv6)
-		}
-		all = append(all, nft.Subnet{ID: s.ID, Blocks: blocks, Taps: taps[s.ID], ACL: ACL{Ingress: slices.Clone(acl.Ingress), Egress: slices.Clone(acl.Egress)}})
+	for k := range all {
+		all[k].Taps = taps[all[k].ID]
 	}
-	return all
+	return slices.DeleteFunc(all, func(s nft.Subnet) bool { return s.Taps == nil })
 }
 
 // translate returns the taps for the firewall table.

@@ -64,6 +64,7 @@ func (h *Host) Apply(ctx context.Context, want Network) error {
 	}
 	defer n.mu.Unlock()
 	invalid := want.dropInvalid()
+	want.dropUnrouted()
 	return errors.Join(invalid, n.apply(&want))
 }
 

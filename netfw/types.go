@@ -17,6 +17,9 @@ type Network struct {
 	Subnets []Subnet
 	// ACLs are the network ACLs by the ids of their subnets. A subnet without one lets everything pass.
 	ACLs map[string]ACL
+	// Routes are the route tables by the ids of their subnets. A subnet without one has a default route to an internet
+	// gateway. The translations of addresses have an effect only in subnets with a route to an internet gateway.
+	Routes map[string]RouteTable
 	// Domain is the domain of the instances' names, such as ec2.internal. Empty means internal.
 	Domain string
 	// NoDNS turns off the DNS resolver, which has the network's base address plus two, and 169.254.169.253.
@@ -52,7 +55,8 @@ type Subnet struct {
 	IPv6 netip.Prefix
 }
 
-// Interface is the network interface of a guest on this host.
+// Interface is a network interface on this host. It needs no instance: its addresses, rules and names are in force from
+// Apply on, and any program may open its tap.
 type Interface struct {
 	// ID is the resource id, such as eni-0123456789abcdef0. The name of the tap is derived from it.
 	ID string

@@ -37,8 +37,8 @@ func (n *Network) check() error {
 	return nil
 }
 
-// dropInvalid removes the invalid remote interfaces and subnets from n, makes invalid ACLs deny everything, and returns
-// their errors. It does not write to the caller's slices and maps.
+// dropInvalid removes the invalid remote interfaces and subnets from n, makes invalid ACLs and route tables drop
+// everything, and returns their errors. It does not write to the caller's slices and maps.
 func (n *Network) dropInvalid() error {
 	var errs []error
 	badRemote := func(r Remote) bool {
@@ -64,6 +64,11 @@ func (n *Network) dropInvalid() error {
 			errs = append(errs, fmt.Errorf("%w: %s: ACL of %s: %w", ErrInvalid, n.ID, s.ID, err))
 			n.ACLs = maps.Clone(n.ACLs)
 			n.ACLs[s.ID] = ACL{}
+		}
+		if err := n.Routes[s.ID].validate(); err != nil {
+			errs = append(errs, fmt.Errorf("%w: %s: route of %s: %w", ErrInvalid, n.ID, s.ID, err))
+			n.Routes = maps.Clone(n.Routes)
+			n.Routes[s.ID] = nil
 		}
 		seen[s.ID], subnets = true, append(subnets, s)
 	}

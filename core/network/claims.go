@@ -31,10 +31,11 @@ const claimsPerCommit = 100
 // releaseWait is how long an allocation from an exhausted pool waits for hosts to drop their claims.
 const releaseWait = 5 * time.Second
 
-// DesiredFor returns the network that a host needs for the given instances, and claims their public addresses for the
-// host. The result is valid even with an error: it lacks the addresses that could not be claimed.
-func (s *Service) DesiredFor(ctx context.Context, host string, instances iter.Seq[string]) (Desired, error) {
-	d, unclaimed := s.desiredFor(host, instances)
+// DesiredFor returns the network that a host needs for the given endpoints, and claims their public addresses for the
+// host. An endpoint is the id of an instance, or of an interface without an instance. The result is valid even with an
+// error: it lacks the addresses that could not be claimed.
+func (s *Service) DesiredFor(ctx context.Context, host string, endpoints iter.Seq[string]) (Desired, error) {
+	d, unclaimed := s.desiredFor(host, endpoints)
 	if len(unclaimed) == 0 {
 		return d, nil
 	}
@@ -43,19 +44,19 @@ func (s *Service) DesiredFor(ctx context.Context, host string, instances iter.Se
 			h.Hosts = append(h.Hosts, host)
 		}
 	})
-	d, _ = s.desiredFor(host, instances) // an address may have changed its owner before the claim
+	d, _ = s.desiredFor(host, endpoints) // an address may have changed its owner before the claim
 	return d, err
 }
 
 // desiredFor returns the network of a host without the public addresses that the host has not claimed, and those
 // addresses.
-func (s *Service) desiredFor(host string, instances iter.Seq[string]) (d Desired, unclaimed []netip.Addr) {
+func (s *Service) desiredFor(host string, endpoints iter.Seq[string]) (d Desired, unclaimed []netip.Addr) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	st := s.mu.state
 	var interfaces []string
-	for id := range instances {
-		interfaces = slices.AppendSeq(interfaces, st.ofInstance.ids(id))
+	for id := range endpoints {
+		interfaces = slices.AppendSeq(interfaces, st.interfacesFor(id))
 	}
 	d = s.desired(interfaces)
 	for _, v := range d.VPCs {

@@ -27,7 +27,7 @@ func TestDefaultVPC(t *testing.T) {
 		t.Errorf("interface %+v", nic)
 	}
 	d := s.Desired([]string{nic.ID, "eni-0"})
-	if len(d.VPCs) != 1 || len(d.VPCs[0].Subnets) != 2 || !d.VPCs[0].Subnets[0].Internet || len(d.VPCs[0].Groups) != 1 ||
+	if len(d.VPCs) != 1 || len(d.VPCs[0].Subnets) != 2 || !reachesInternet(d) || len(d.VPCs[0].Groups) != 1 ||
 		len(d.VPCs[0].Groups[0].Members) != 1 || d.VPCs[0].DHCP == nil {
 		t.Errorf("desired: %+v", d)
 	}

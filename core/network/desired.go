@@ -1,6 +1,8 @@
 package network
 
 import (
+	"cmp"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -22,7 +24,7 @@ type DesiredVPC struct {
 	VPC        *VPC
 	DHCP       *DHCPOptions // nil if the VPC has none
 	Subnets    []DesiredSubnet
-	Interfaces []*Interface // the interfaces on this host
+	Interfaces []*Interface // the interfaces on this host; those without an instance have no Attachment
 	Groups     []DesiredGroup
 	VNI        int      // identifies the VPC between hosts; 0 without [Service.AddRemote]
 	Remote     []Remote // the interfaces on other hosts
@@ -32,12 +34,27 @@ type DesiredVPC struct {
 // their ranges and routers.
 type DesiredSubnet struct {
 	Subnet *Subnet
-	Routes []Route
+	// Routes are those of the subnet's route table, without the local ones. Without a route to an internet gateway, the
+	// interfaces may have public addresses, but those cannot be reached.
+	Routes []DesiredRoute
 	ACL    *ACL
-	// Internet says that the route table has a default route to an internet gateway that is attached to the VPC. Without
-	// it, the interfaces may have public addresses, but those cannot be reached.
-	Internet bool
 }
+
+// DesiredRoute is a route whose target has been looked up.
+type DesiredRoute struct {
+	Destination netip.Prefix
+	Kind        TargetKind
+	Target      string // the id of the target; for a blackhole, of the target that is gone
+}
+
+// TargetKind is the kind of a route's target.
+type TargetKind uint8
+
+// The kinds of targets.
+const (
+	TargetBlackhole       TargetKind = iota // the target was deleted, or detached from the VPC
+	TargetInternetGateway                   // an internet gateway that is attached to the VPC
+)
 
 // DesiredGroup is a security group of an interface on this host, or one that a rule of such a group refers to.
 type DesiredGroup struct {
@@ -48,7 +65,7 @@ type DesiredGroup struct {
 // SameShape reports whether d and o have the same VPC, subnets and routes.
 func (d *DesiredVPC) SameShape(o *DesiredVPC) bool {
 	return d.VPC == o.VPC && d.DHCP == o.DHCP && slices.EqualFunc(d.Subnets, o.Subnets, func(a, b DesiredSubnet) bool {
-		return a.Subnet == b.Subnet && a.ACL == b.ACL && a.Internet == b.Internet && slices.Equal(a.Routes, b.Routes)
+		return a.Subnet == b.Subnet && a.ACL == b.ACL && slices.Equal(a.Routes, b.Routes)
 	})
 }
 
@@ -58,8 +75,8 @@ func (d *DesiredVPC) Same(o *DesiredVPC) bool {
 		slices.EqualFunc(d.Groups, o.Groups, func(a, b DesiredGroup) bool { return a.Group == b.Group && slices.Equal(a.Members, b.Members) })
 }
 
-// Desired returns the network that a host needs for the given interfaces. It ignores unknown ids and interfaces that are
-// not attached to an instance. It claims no public addresses: a host calls [Service.DesiredFor].
+// Desired returns the network that a host needs for the given interfaces. It ignores unknown ids.
+// It claims no public addresses: a host calls [Service.DesiredFor].
 func (s *Service) Desired(interfaces []string) Desired {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -71,9 +88,7 @@ func (s *Service) desired(interfaces []string) Desired {
 	st := s.mu.state
 	byVPC := map[string][]*Interface{}
 	for _, nic := range st.interfaces.pick(slices.Values(interfaces)) {
-		if nic.Attachment != nil {
-			byVPC[nic.VPC] = append(byVPC[nic.VPC], nic)
-		}
+		byVPC[nic.VPC] = append(byVPC[nic.VPC], nic)
 	}
 	d := Desired{Index: s.mu.applied}
 	for _, vpc := range st.vpcs.pick(maps.Keys(byVPC)) {
@@ -99,14 +114,29 @@ func (st *state) desiredSubnet(vpc *VPC, sub *Subnet) DesiredSubnet {
 		table = vpc.MainTable
 	}
 	if t := st.tables.get(table); t != nil {
-		d.Routes = t.Routes
-	}
-	for _, r := range d.Routes {
-		if gw := st.gateways.get(r.Gateway); gw != nil && gw.VPC == vpc.ID && r.Destination == anywhere4() {
-			d.Internet = true
+		for k := range t.Routes {
+			d.Routes = append(d.Routes, st.resolveRoute(vpc.ID, &t.Routes[k]))
 		}
 	}
 	return d
+}
+
+// resolveRoute looks up the target of a route of a VPC.
+func (st *state) resolveRoute(vpc string, r *Route) DesiredRoute {
+	out := DesiredRoute{Destination: r.Destination, Target: cmp.Or(r.Gateway, r.NATGateway, r.Interface)}
+	if gw := st.gateways.get(r.Gateway); gw != nil && gw.VPC == vpc {
+		out.Kind = TargetInternetGateway
+	}
+	return out
+}
+
+// interfacesFor returns the ids of the interfaces that are on a host because an endpoint is. An endpoint is an instance, or
+// an interface that has no instance. An attached interface is wherever its instance is.
+func (st *state) interfacesFor(endpoint string) iter.Seq[string] {
+	if nic := st.interfaces.get(endpoint); nic != nil && nic.Attachment == nil {
+		return slices.Values([]string{endpoint})
+	}
+	return st.ofInstance.ids(endpoint)
 }
 
 func (st *state) desiredGroups(local []*Interface) []DesiredGroup {

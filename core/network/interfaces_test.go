@@ -223,7 +223,7 @@ func TestPublicAddresses(t *testing.T) {
 	refused(t, s.DetachGateway(ctx, alice, gw.ID, gw.VPC), DependencyViolation) // first has a public address
 	must(t, stop(first))
 	must(t, s.DetachGateway(ctx, alice, gw.ID, gw.VPC))
-	if d := s.Desired([]string{first.ID}); d.VPCs[0].Subnets[0].Internet {
+	if d := s.Desired([]string{first.ID}); reachesInternet(d) {
 		t.Error("without a gateway there is a way out")
 	}
 	audit(t, s)

@@ -40,7 +40,8 @@ func (st *state) vni(v *VPC) int {
 	return int(n)
 }
 
-// AddRemote adds to d what a host of a cluster needs. elsewhere maps the instances on other hosts to those hosts.
+// AddRemote adds to d what a host of a cluster needs. elsewhere maps the endpoints on other hosts (see
+// [Service.DesiredFor]) to those hosts.
 func (s *Service) AddRemote(d *Desired, elsewhere map[string]netip.Addr) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -53,8 +54,8 @@ func (s *Service) AddRemote(d *Desired, elsewhere map[string]netip.Addr) {
 		}
 	}
 	d.Public = map[netip.Addr]netip.Addr{}
-	for instance, host := range elsewhere {
-		for id := range st.ofInstance.ids(instance) {
+	for endpoint, host := range elsewhere {
+		for id := range st.interfacesFor(endpoint) {
 			nic := st.interfaces.get(id)
 			if v := here[nic.VPC]; v != nil {
 				v.Remote = append(v.Remote, Remote{nic, host})

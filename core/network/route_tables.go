@@ -29,8 +29,7 @@ func (s *Service) TableAssociations(table string) []*Subnet {
 func (s *Service) TargetExists(vpc string, r *Route) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	gw := s.mu.state.gateways.get(r.Gateway)
-	return gw != nil && gw.VPC == vpc
+	return s.mu.state.resolveRoute(vpc, r).Kind != TargetBlackhole
 }
 
 // CreateRouteTable makes a route table that has only the local routes.

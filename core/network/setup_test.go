@@ -102,6 +102,13 @@ func must(t testing.TB, err error) {
 	}
 }
 
+// reachesInternet reports whether the first subnet has a default route to an internet gateway.
+func reachesInternet(d Desired) bool {
+	return slices.ContainsFunc(d.VPCs[0].Subnets[0].Routes, func(r DesiredRoute) bool {
+		return r.Destination == anywhere4() && r.Kind == TargetInternetGateway
+	})
+}
+
 // refused checks the code of a failure.
 func refused(t testing.TB, err error, code errs.Reason) {
 	t.Helper()

@@ -133,7 +133,7 @@ func TestRoutes(t *testing.T) {
 	}
 	internet := func() bool {
 		nic := launch(t, s, InterfaceSpec{Subnet: sub.ID})
-		return s.Desired([]string{nic.ID}).VPCs[0].Subnets[0].Internet
+		return reachesInternet(s.Desired([]string{nic.ID}))
 	}
 	out := RouteSpec{Destination: anywhere4(), Gateway: gw.ID}
 	refused(t, s.ReplaceRoute(ctx, alice, table.ID, out), InvalidValue)

@@ -32,17 +32,28 @@ func (a ACL) Validate() error {
 	return nil
 }
 
-// Subnet is a subnet with a valid ACL. Its slices must not be changed after Apply.
+// Route says whether packets for a block may leave by the uplink.
+type Route struct {
+	Destination netip.Prefix
+	Drop        bool
+}
+
+// Subnet is a subnet with a valid ACL or with routes. Its slices must not be changed after Apply.
 type Subnet struct {
 	ID     string
 	Blocks []netip.Prefix
 	Taps   []string
-	ACL
+	ACL    *ACL // nil lets everything pass
+	// Routes apply to the packets that the subnet sends to the uplink. The first match decides; without a match a packet
+	// passes.
+	Routes []Route
 }
 
 func (s Subnet) equal(o Subnet) bool {
-	return s.ID == o.ID && slices.Equal(s.Blocks, o.Blocks) && slices.Equal(s.Taps, o.Taps) &&
-		slices.Equal(s.Ingress, o.Ingress) && slices.Equal(s.Egress, o.Egress)
+	sameACL := s.ACL == o.ACL ||
+		s.ACL != nil && o.ACL != nil && slices.Equal(s.ACL.Ingress, o.ACL.Ingress) && slices.Equal(s.ACL.Egress, o.ACL.Egress)
+	return sameACL && s.ID == o.ID && slices.Equal(s.Blocks, o.Blocks) && slices.Equal(s.Taps, o.Taps) &&
+		slices.Equal(s.Routes, o.Routes)
 }
 
 // Maps from an interface to a chain of its subnet. The source address would not do: some guests may choose it.
@@ -69,15 +80,35 @@ func compileACLs(subnets []Subnet) (u desiredObjects) {
 		{text: "by the receiver's subnet", exprs: match{loadMeta(expr.MetaKeyOIFNAME), verdictOf(aclIn)}},
 	}}}
 	for _, s := range subnets {
-		u.chains = append(u.chains,
-			chain{object{inet, "o_" + s.ID}, nil, compileEntries(s.Blocks, s.Egress, false)},
-			chain{object{inet, "i_" + s.ID}, nil, compileEntries(s.Blocks, s.Ingress, true)})
+		var out, in []rule
+		if len(s.Routes) > 0 {
+			routes := "r_" + s.ID
+			u.chains = append(u.chains, chain{object{inet, routes}, nil, compileRoutes(s.Routes)})
+			out = []rule{{text: "to the uplink, by " + routes,
+				exprs: join(oif(Uplink), one(&expr.Verdict{Kind: expr.VerdictJump, Chain: routes}))}}
+		}
+		if s.ACL != nil {
+			out = append(out, compileEntries(s.Blocks, s.ACL.Egress, false)...)
+			in = compileEntries(s.Blocks, s.ACL.Ingress, true)
+		}
+		u.chains = append(u.chains, chain{object{inet, "o_" + s.ID}, nil, out}, chain{object{inet, "i_" + s.ID}, nil, in})
 		for _, tap := range s.Taps {
 			name := string(ifname(tap))
 			u.elements = append(u.elements, element{object{inet, aclOut}, name, "o_" + s.ID}, element{object{inet, aclIn}, name, "i_" + s.ID})
 		}
 	}
 	return u
+}
+
+func compileRoutes(routes []Route) (rules []rule) {
+	for _, r := range routes {
+		text, verdict := "route ", one(back())
+		if r.Drop {
+			text, verdict = "blackhole ", match{&expr.Counter{}, drop()}
+		}
+		rules = append(rules, rule{text: text + r.Destination.String(), exprs: join(within(r.Destination, false), verdict)})
+	}
+	return rules
 }
 
 func compileEntries(own []netip.Prefix, entries []ACLEntry, ingress bool) (rules []rule) {

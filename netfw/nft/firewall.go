@@ -50,7 +50,7 @@ type Firewall struct {
 	Metadata bool
 	Groups   []Group
 	Taps     []Tap
-	Subnets  []Subnet // those with an ACL
+	Subnets  []Subnet // those with an ACL or with routes
 	// Overlay says that the namespace has an interface with the name Overlay, by which Peers send.
 	Overlay bool
 	Peers   []Peer

@@ -164,10 +164,11 @@ func (h *Network) watchChanges(ctx context.Context, c *controller.Controller[con
 	}
 }
 
-// Join adds instances to the host's network, and applies all other changes of the network as well.
-func (h *Network) Join(ctx context.Context, instances ...string) error {
-	membership := make(map[string]bool, len(instances))
-	for _, id := range instances {
+// Join adds instances, or interfaces without an instance, to the host's network. It applies all other changes of the
+// network as well.
+func (h *Network) Join(ctx context.Context, endpoints ...string) error {
+	membership := make(map[string]bool, len(endpoints))
+	for _, id := range endpoints {
 		membership[id] = true
 	}
 	return h.apply(ctx, membership)

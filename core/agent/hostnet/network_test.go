@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/netfw"
@@ -394,5 +395,33 @@ func TestNamesAndACLs(t *testing.T) {
 	p.must(p.apply(ctx, nil))
 	if got := r.last().ACLs; len(got) > 0 {
 		t.Errorf("ACLs %+v", got)
+	}
+}
+
+func TestHostGetsRoutesAndInterfacesWithoutAnInstance(t *testing.T) {
+	r := &recorder{}
+	p, ctx := newPlan(t, r), t.Context()
+	nic, err := p.nets.CreateInterface(ctx, account, network.InterfaceSpec{Groups: []string{p.group}}, idempotency.Token{})
+	p.must(err)
+	p.must(p.Join(ctx, nic.ID))
+	if got := r.last().Interfaces; len(got) != 1 || got[0].ID != nic.ID || got[0].Addresses[0].IP != nic.Addresses[0].Private {
+		t.Fatalf("after an interface without an instance joined, the host has %+v, want %s", got, nic.ID)
+	}
+	gateway := p.nets.Gateways(account)[0].ID
+	want := netfw.RouteTable{{
+		Destination: netip.MustParsePrefix("0.0.0.0/0"), Target: netfw.Target{Kind: netfw.InternetGateway, ID: gateway},
+	}}
+	if got := r.last().Routes[nic.Subnet]; !slices.Equal(got, want) {
+		t.Errorf("the default subnet has the routes %v, want %v", got, want)
+	}
+	p.must(p.nets.DetachGateway(ctx, account, gateway, nic.VPC))
+	p.must(p.Join(ctx))
+	want[0].Target.Kind = netfw.Blackhole
+	if got := r.last().Routes[nic.Subnet]; !slices.Equal(got, want) {
+		t.Errorf("after the gateway was detached, the subnet has the routes %v, want %v", got, want)
+	}
+	p.must(p.Unplug(ctx, nic.ID))
+	if !slices.Equal(r.removed, []string{nic.VPC}) {
+		t.Errorf("after the interface left, the host removed %v, want %s", r.removed, nic.VPC)
 	}
 }

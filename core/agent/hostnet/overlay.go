@@ -73,7 +73,9 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired) error {
 	for _, v := range d.VPCs {
 		for _, e := range v.Interfaces {
 			for _, ad := range e.Addresses {
-				holders[ad.Public] = e.Attachment.Instance
+				if holders[ad.Public] = e.ID; e.Attachment != nil {
+					holders[ad.Public] = e.Attachment.Instance
+				}
 			}
 		}
 		if v.VNI == 0 && h.applied[v.VPC.ID] == nil {

@@ -13,10 +13,10 @@ import (
 func (h *Network) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network {
 	n := netfw.Network{ID: d.VPC.ID, Domain: h.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport, ACLs: map[string]netfw.ACL{}}
 	n.CIDRs = d.VPC.Blocks()
-	internet := map[string]bool{}
+	n.Routes = make(map[string]netfw.RouteTable, len(d.Subnets))
 	for _, s := range d.Subnets {
 		n.Subnets = append(n.Subnets, netfw.Subnet{ID: s.Subnet.ID, CIDR: s.Subnet.CIDR})
-		internet[s.Subnet.ID] = s.Internet
+		n.Routes[s.Subnet.ID] = translateRoutes(s.Routes)
 		if s.ACL != nil && !s.ACL.AllowsAll() {
 			n.ACLs[s.Subnet.ID] = translateACL(s.ACL)
 		}
@@ -27,7 +27,7 @@ func (h *Network) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Networ
 	for _, e := range d.Interfaces {
 		i, ok := appliedInterfaces[e]
 		if !ok {
-			i = new(h.translateInterface(e, d.VPC, internet[e.Subnet]))
+			i = new(h.translateInterface(e, d.VPC))
 		}
 		for _, ad := range i.Addresses {
 			local[ad.IP] = true
@@ -35,7 +35,7 @@ func (h *Network) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Networ
 		addResourceName(&n, e)
 		n.Interfaces = append(n.Interfaces, *i)
 	}
-	h.translateRemote(&n, d, old, internet)
+	h.translateRemote(&n, d, old)
 	for _, g := range d.Groups {
 		out := netfw.Group{ID: g.Group.ID}
 		if applied, ok := appliedGroups[g.Group]; ok {
@@ -60,6 +60,19 @@ func (h *Network) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Networ
 	return n
 }
 
+// translateRoutes converts the routes of a subnet. A route to a kind of target that the host does not know is a
+// blackhole.
+func translateRoutes(routes []network.DesiredRoute) netfw.RouteTable {
+	table := make(netfw.RouteTable, len(routes))
+	for k, r := range routes {
+		table[k] = netfw.Route{Destination: r.Destination, Target: netfw.Target{ID: r.Target}}
+		if r.Kind == network.TargetInternetGateway {
+			table[k].Target.Kind = netfw.InternetGateway
+		}
+	}
+	return table
+}
+
 func translateACL(acl *network.ACL) (out netfw.ACL) {
 	for _, e := range acl.Entries {
 		if !e.CIDR.Addr().Is4() {
@@ -80,7 +93,7 @@ func translateACL(acl *network.ACL) (out netfw.ACL) {
 
 // addResourceName tells the resolver the name with the id of an interface's instance, if it is to know it.
 func addResourceName(n *netfw.Network, e *network.Interface) {
-	if e.Attachment.ResourceNameA {
+	if e.Attachment != nil && e.Attachment.ResourceNameA {
 		n.Records = append(n.Records, netfw.Record{Name: e.Attachment.Instance + "." + n.Domain, Addresses: []netip.Addr{e.Addresses[0].Private}})
 	}
 }
@@ -105,18 +118,18 @@ func (v *appliedVPC) lastApplied(d *network.DesiredVPC) (map[*network.Interface]
 	return interfaces, groups
 }
 
-func (h *Network) translateInterface(e *network.Interface, v *network.VPC, internet bool) netfw.Interface {
+func (h *Network) translateInterface(e *network.Interface, v *network.VPC) netfw.Interface {
 	mac, err := net.ParseMAC(e.MAC)
 	if err != nil {
 		h.log.Error("an interface has a bad MAC", "interface", e.ID, "mac", e.MAC) // Apply refuses it
 	}
 	i := netfw.Interface{ID: e.ID, MAC: mac, Subnet: e.Subnet, Groups: e.Groups, AnySource: !e.SourceDestCheck}
-	if e.Attachment.ResourceName {
+	if e.Attachment != nil && e.Attachment.ResourceName {
 		i.Hostname = e.Attachment.Instance
 	}
 	for _, ad := range e.Addresses {
 		out := netfw.Address{IP: ad.Private, Name: h.cfg.Network.PrivateName(ad.Private)}
-		if internet && ad.Public.IsValid() {
+		if ad.Public.IsValid() {
 			out.Public = ad.Public
 			if v.DNSHostnames {
 				out.PublicName = h.cfg.Network.PublicName(ad.Public)
@@ -129,7 +142,7 @@ func (h *Network) translateInterface(e *network.Interface, v *network.VPC, inter
 
 // translateRemote adds the interfaces on other hosts to n. Those that are on this host too are moving, and their
 // packets go to the host that the store names.
-func (h *Network) translateRemote(n *netfw.Network, d *network.DesiredVPC, old *appliedVPC, internet map[string]bool) {
+func (h *Network) translateRemote(n *netfw.Network, d *network.DesiredVPC, old *appliedVPC) {
 	if n.VNI = d.VNI; n.VNI == 0 {
 		return
 	}
@@ -148,7 +161,7 @@ func (h *Network) translateRemote(n *netfw.Network, d *network.DesiredVPC, old *
 		e := r.Interface
 		addresses, ok := applied[e]
 		if !ok {
-			addresses = h.translateInterface(e, d.VPC, internet[e.Subnet]).Addresses
+			addresses = h.translateInterface(e, d.VPC).Addresses
 		}
 		n.Remote = append(n.Remote, netfw.Remote{ID: e.ID, Host: r.Host, Addresses: addresses, AnySource: !e.SourceDestCheck})
 		if i := local[e.ID]; i != nil {
