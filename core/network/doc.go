@@ -19,21 +19,13 @@
 //
 // Package compute adds changes of the network to its own batch with a [Tx]:
 //
-//	for {
-//		b := &kv.Batch{}
+//	err := controlstore.Update(ctx, store, op, func(b *kv.Batch) error {
 //		tx := nets.Begin(b, account)
 //		eni, err := tx.CreateInterface(network.InterfaceSpec{…, Attach: &network.Attach{Instance: id, …}})
 //		// … add the rows of the instance to b …
 //		tx.Flush() // once, last: adds all conditions and rows of the network to b
-//		res, err := store.Commit(ctx, kv.Control, b)
-//		switch {
-//		case errors.Is(err, kv.ErrConditionFailed):
-//			nets.CatchUp(ctx) // read the conflicting change, then decide again
-//			continue
-//		case err == nil:
-//			nets.Await(ctx, res.Index) // from here on, reads include the change
-//		}
-//	}
+//		return err
+//	}, nets) // nets catches up after a conflict, and includes the commit when Update returns
 //
 // To launch an instance, use [Tx.CreateInterface], or [Tx.Attach] for an existing interface. [Tx.StopInstance] releases an
 // automatic public address, and [Tx.StartInstance] takes a new one. When an instance is terminated, [Tx.ReleaseInstance]

@@ -2,10 +2,8 @@ package network
 
 import (
 	"context"
-	"errors"
 
 	"github.com/aureole-cloud/aureole/core/controlstore"
-	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -63,9 +61,6 @@ func (s *Service) Await(ctx context.Context, index kv.Index) error { return s.ro
 // CatchUp returns once reads include every commit that is durable at the time of the call.
 func (s *Service) CatchUp(ctx context.Context) error { return s.rows.CatchUp(ctx) }
 
-// attempts is how often a change is tried if other commits conflict with it.
-const attempts = 32
-
 // change calls decide and commits what it adds to the Tx. If another commit conflicts with it, it calls decide again.
 // decide runs with s.mu locked for reading, so it must not block and must not lock s.mu. When change returns, reads
 // include the change.
@@ -79,35 +74,17 @@ func (s *Service) change(ctx context.Context, op, account string, decide func(*T
 // commit is like change, but does not make the default VPC. It calls prepare, unless that is nil, before each try, without
 // the lock.
 func (s *Service) commit(ctx context.Context, op, account string, prepare func() error, decide func(*Tx) error) error {
-	for range attempts {
+	return controlstore.Update(ctx, s.store, op, func(b *kv.Batch) error {
 		if prepare != nil {
 			if err := prepare(); err != nil {
 				return err
 			}
 		}
-		b := &kv.Batch{}
 		tx := s.Begin(b, account)
-		s.mu.RLock()
-		err := decide(tx)
-		s.mu.RUnlock()
-		if err != nil {
+		if err := tx.locked(func() error { return decide(tx) }); err != nil {
 			return err
 		}
 		tx.Flush()
-		if len(b.Ops) == 0 {
-			return nil // nothing to change
-		}
-		res, err := s.store.Commit(ctx, kv.Control, b)
-		if errors.Is(err, kv.ErrConditionFailed) {
-			if err := s.CatchUp(ctx); err != nil {
-				return controlstore.Failed(op, err)
-			}
-			continue
-		}
-		if err == nil {
-			err = s.Await(ctx, res.Index)
-		}
-		return controlstore.Failed(op, err)
-	}
-	return &errs.E{Op: op, Kind: errs.Unavailable, Reason: "RequestLimitExceeded", Msg: "Request limit exceeded."}
+		return nil
+	}, s)
 }

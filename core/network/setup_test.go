@@ -2,7 +2,6 @@ package network
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -13,6 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"go.uber.org/goleak"
 
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -62,25 +62,14 @@ func open(t testing.TB) *Service {
 
 // inTx commits what do plans, as core/compute does.
 func (s *Service) inTx(ctx context.Context, account string, do func(*Tx) error) error {
-	for {
-		b := &kv.Batch{}
+	return controlstore.Update(ctx, s.store, "test", func(b *kv.Batch) error {
 		tx := s.Begin(b, account)
 		if err := do(tx); err != nil {
 			return err
 		}
 		tx.Flush()
-		res, err := s.store.Commit(ctx, kv.Control, b)
-		if errors.Is(err, kv.ErrConditionFailed) {
-			if err := s.CatchUp(ctx); err != nil {
-				return err
-			}
-			continue
-		}
-		if err != nil {
-			return err
-		}
-		return s.Await(ctx, res.Index)
-	}
+		return nil
+	}, s)
 }
 
 // launch makes an interface as RunInstances does.
