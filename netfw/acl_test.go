@@ -12,14 +12,14 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// way is an address, as it is dialled from a namespace.
-type way struct {
+// connectionPath is an address, as it is dialled from a namespace.
+type connectionPath struct {
 	from *link.Namespace
 	addr string
 }
 
 // closed checks that none of the ways is open, all at the same time.
-func closed(t *testing.T, ways ...way) {
+func closed(t *testing.T, ways ...connectionPath) {
 	var all sync.WaitGroup
 	for _, w := range ways {
 		all.Go(func() {
@@ -47,7 +47,7 @@ func TestACLsAcrossHosts(t *testing.T) {
 	seenAs(t, near.ns, "10.2.0.10:80", near.ip())
 	seenAs(t, far.ns, "10.2.0.10:80", far.ip())
 	seenAs(t, r.lan, "203.0.113.5:81", farAddr)
-	closed(t, way{near.ns, "10.2.0.10:81"}, way{far.ns, "10.2.0.10:81"}, way{web.ns, "10.1.0.10:80"}, way{web.ns, "10.1.0.11:80"})
+	closed(t, connectionPath{near.ns, "10.2.0.10:81"}, connectionPath{far.ns, "10.2.0.10:81"}, connectionPath{web.ns, "10.1.0.10:80"}, connectionPath{web.ns, "10.1.0.11:80"})
 	if carry(ends[0], ends[1], []byte("x"), 50*time.Millisecond) == nil {
 		t.Error("an open connection passes")
 	}
@@ -57,17 +57,17 @@ func TestACLsAcrossHosts(t *testing.T) {
 	web.host.kill()
 	web.host.start()
 	r.apply()
-	closed(t, way{near.ns, "10.2.0.10:80"}, way{far.ns, "10.2.0.10:80"}, way{r.lan, "203.0.113.5:80"})
+	closed(t, connectionPath{near.ns, "10.2.0.10:80"}, connectionPath{far.ns, "10.2.0.10:80"}, connectionPath{r.lan, "203.0.113.5:80"})
 	seenAs(t, mate.ns, "10.2.0.10:81", mate.ip())
-	if told := in(t, web.ns, "busybox", "nslookup", "-type=a", "ip-10-1-0-11.internal", "10.1.0.2"); !strings.Contains(told, far.ip()) {
-		t.Errorf("DNS: %s", told)
+	if output := in(t, web.ns, "busybox", "nslookup", "-type=a", "ip-10-1-0-11.internal", "10.1.0.2"); !strings.Contains(output, far.ip()) {
+		t.Errorf("DNS: %s", output)
 	}
 
 	r.acls = nil
 	web.host.kill()
 	web.host.start()
 	r.apply()
-	for _, g := range []*resident{web, mate} {
+	for _, g := range []*clusterGuest{web, mate} {
 		seenAs(t, far.ns, g.ip()+":81", far.ip())
 		if left := g.host.inside("vpc-1", "nft list ruleset"); strings.Contains(left, "subnet") {
 			t.Errorf("left:\n%s", left)

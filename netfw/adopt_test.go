@@ -168,7 +168,7 @@ func listing(t *testing.T, ns *link.Namespace) string {
 	return all.String()
 }
 
-func TestLeftoversGo(t *testing.T) {
+func TestSweepRemovesLeftovers(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-e2", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
@@ -274,7 +274,7 @@ func TestReplacementLetsNothingThrough(t *testing.T) {
 }
 
 // What a process that was killed in the middle left half made is finished or made anew.
-func TestHalfMadeThings(t *testing.T) {
+func TestIncompleteDevicesAreCompletedOrRecreated(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	const id, eni = "vpc-00000000000e5e5e5", "eni-00000000000e5e5e5"
 	// A name without a namespace, an uplink whose other end is elsewhere, a tap without an alias.

@@ -89,12 +89,12 @@ func (p *pair) write(b *testing.B, from int, f []byte) {
 
 // known sends packets of one flow that was answered.
 func (p *pair) known(b *testing.B, packets int) time.Duration {
-	there := p.frame(0, 1, 9000)
-	p.write(b, 0, there)
+	existing := p.frame(0, 1, 9000)
+	p.write(b, 0, existing)
 	p.write(b, 1, p.frame(1, 0, 9000))
 	begin := time.Now()
 	for range packets {
-		p.write(b, 0, there)
+		p.write(b, 0, existing)
 	}
 	return time.Since(begin)
 }

@@ -38,19 +38,19 @@ type Cluster struct {
 	Closed []netip.Addr
 	// Public maps the public addresses on other hosts to those hosts.
 	Public map[netip.Addr]netip.Addr
-	// Silent is asked before each answer to ARP for a public address of this host. It reports that the address may have
+	// MayHaveMoved is asked before each answer to ARP for a public address of this host. It reports that the address may have
 	// moved without this host's knowledge. Nil means never.
-	Silent link.Silent
+	MayHaveMoved link.MovedFunc
 }
 
 // cluster is the applied Cluster. Its lock is taken before those of the Host.
 type cluster struct {
 	sync.Mutex
-	silent atomic.Pointer[link.Silent]
-	hosts  []netip.Addr
-	closed []netip.Addr
-	public *link.Overlay  // nil until the host has joined
-	tunnel *tunnel.Tunnel // nil without encryption
+	mayHaveMoved atomic.Pointer[link.MovedFunc]
+	hosts        []netip.Addr
+	closed       []netip.Addr
+	public       *link.Overlay  // nil until the host has joined
+	tunnel       *tunnel.Tunnel // nil without encryption
 }
 
 // ApplyCluster connects the host with others, and changes only what differs. Call it before Apply for a network with a VNI.
@@ -68,7 +68,7 @@ func (h *Host) ApplyCluster(ctx context.Context, want Cluster) error {
 	if u := h.underlay.Load(); u != nil && u.Self != want.Self {
 		return fmt.Errorf("%w: the address of the host changed from %s to %s", ErrInvalid, u.Self, want.Self)
 	}
-	c.silent.Store(&want.Silent)
+	c.mayHaveMoved.Store(&want.MayHaveMoved)
 	if c.public == nil || !slices.Equal(c.hosts, want.Hosts) || !slices.Equal(c.closed, want.Closed) {
 		if err := h.admit(ctx, want); err != nil {
 			return err
@@ -109,12 +109,12 @@ func (h *Host) admit(ctx context.Context, want Cluster) error {
 
 // join opens what the overlays of all networks share.
 func (h *Host) join(ctx context.Context, self netip.Addr) error {
-	card, err := link.InterfaceWith(self)
+	nic, err := link.InterfaceWith(self)
 	if err != nil {
 		return err
 	}
 	c, mark := &h.cluster, alias(h.cfg.Prefix, "hosts")
-	u := link.Underlay{Self: self, Port: OverlayPort, MTU: min(card.MTU, maxMTU) - link.VXLANOverhead}
+	u := link.Underlay{Self: self, Port: OverlayPort, MTU: min(nic.MTU, maxMTU) - link.VXLANOverhead}
 	if h.cfg.TunnelSecret != nil {
 		u.MTU -= tunnel.Overhead
 		cfg := tunnel.Config{Name: tunnelName(h.cfg.Prefix), MTU: u.MTU + link.VXLANOverhead, Self: self, Port: TunnelPort, Secret: h.cfg.TunnelSecret, Log: h.log}
@@ -130,9 +130,9 @@ func (h *Host) join(ctx context.Context, self netip.Addr) error {
 	h.underlay.Store(&u)
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
-	h.announcer = link.NewAnnouncer(ctx, card.Index, func(a netip.Addr, claimed time.Time) bool {
-		silent := *c.silent.Load()
-		return silent != nil && silent(a, claimed)
+	h.announcer = link.NewAnnouncer(ctx, nic.Index, func(a netip.Addr, claimed time.Time) bool {
+		mayHaveMoved := *c.mayHaveMoved.Load()
+		return mayHaveMoved != nil && mayHaveMoved(a, claimed)
 	})
 	return nil
 }
@@ -144,7 +144,7 @@ func (h *Host) announce() error {
 	}
 	public := make(map[netip.Addr]bool, len(h.routed))
 	for a := range h.routed {
-		if h.promised[a] == "" { // not the address of an uplink, which other hosts use too
+		if h.reserved[a] == "" { // not the address of an uplink, which other hosts use too
 			public[a] = true
 		}
 	}

@@ -83,7 +83,7 @@ func BenchmarkMoveAddress(b *testing.B) {
 	from, to := r.guest(0, "vpc-1", "10.1.0.10", "203.0.113.5", "sg-1"), r.guest(1, "vpc-1", "10.1.0.11", "", "sg-1")
 	for k := range 5000 {
 		hi, lo := byte(1+k>>8), byte(k)
-		r.guests = append(r.guests, &resident{host: r.hosts[k%3], guest: guest{netID: "vpc-1", iface: netfw.Interface{
+		r.guests = append(r.guests, &clusterGuest{host: r.hosts[k%3], guest: guest{netID: "vpc-1", iface: netfw.Interface{
 			ID: fmt.Sprintf("eni-f%04x", k), MAC: net.HardwareAddr{2, 1, 0, 0, hi, lo}, Subnet: "subnet-2", Groups: []string{"sg-1"},
 			Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 2, hi, lo}), Public: netip.AddrFrom4([4]byte{198, 18, hi, lo})}}}}})
 	}

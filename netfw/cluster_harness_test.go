@@ -56,8 +56,8 @@ func (m *Member) Open(c Call, _ *Call) (err error) {
 
 func (m *Member) Apply(c Call, _ *Call) (err error) {
 	if c.Cluster.Self.IsValid() {
-		told := time.Now()
-		c.Cluster.Silent = func(_ netip.Addr, claimed time.Time) bool { return claimed.After(told) }
+		output := time.Now()
+		c.Cluster.MayHaveMoved = func(_ netip.Addr, claimed time.Time) bool { return claimed.After(output) }
 		err = m.host.ApplyCluster(context.Background(), c.Cluster)
 	}
 	for _, n := range c.Networks {
@@ -93,7 +93,7 @@ type region struct {
 	hosts  []*member
 	groups []netfw.Group
 	acls   map[string]netfw.ACL
-	guests []*resident
+	guests []*clusterGuest
 }
 
 // The hosts' addresses are also those of the networks' router and resolver, which must not matter.
@@ -250,10 +250,10 @@ func (r *region) network(m *member, vni int) netfw.Network {
 		if block[1].Contains(i.Addresses[0].IP) { // for guests that talk to the hosts
 			n.CIDRs = block[1:]
 		}
-		if i.Away = g.host != m; !i.Away || g.also == m {
+		if i.Standby = g.host != m; !i.Standby || g.also == m {
 			n.Interfaces = append(n.Interfaces, i)
 		}
-		if !i.Away {
+		if !i.Standby {
 			continue
 		}
 		n.Remote = append(n.Remote, netfw.Remote{Host: g.host.addr, ID: i.ID, Addresses: i.Addresses, AnySource: i.AnySource})
@@ -268,8 +268,8 @@ func (r *region) network(m *member, vni int) netfw.Network {
 	return n
 }
 
-// A resident is a guest of a region.
-type resident struct {
+// A clusterGuest is a guest of a region.
+type clusterGuest struct {
 	guest
 	host *member
 	also *member                 // the other host, while it moves
@@ -277,11 +277,11 @@ type resident struct {
 }
 
 // place adds an interface with a tap that nobody reads. public may be empty.
-func (r *region) place(host int, network, ip, public, group string) *resident {
+func (r *region) place(host int, network, ip, public, group string) *clusterGuest {
 	num := guestNumber.Add(1)
 	a := netfw.Address{IP: netip.MustParseAddr(ip)}
 	a.Public, _ = netip.ParseAddr(public)
-	g := &resident{host: r.hosts[host], guest: guest{t: r.t, netID: network, iface: netfw.Interface{ID: fmt.Sprintf("eni-%017x", num),
+	g := &clusterGuest{host: r.hosts[host], guest: guest{t: r.t, netID: network, iface: netfw.Interface{ID: fmt.Sprintf("eni-%017x", num),
 		MAC: net.HardwareAddr{2, 0, 0, 0, byte(num >> 8), byte(num)}, Subnet: "subnet-1", Addresses: []netfw.Address{a}, Groups: []string{group}}}}
 	if secondSubnet.Contains(a.IP) {
 		g.iface.Subnet = "subnet-2"
@@ -292,7 +292,7 @@ func (r *region) place(host int, network, ip, public, group string) *resident {
 	return g
 }
 
-func (g *resident) plug(m *member) (tap *os.File) {
+func (g *clusterGuest) plug(m *member) (tap *os.File) {
 	c := Call{Network: g.netID, Interface: g.iface.ID}
 	m.call("PrepareTap", c)
 	must(g.t, m.ns.Do(func() error { tap = openTap(g.t, netfw.TapName(m.settings.Prefix, g.iface.ID)); return nil }))
@@ -302,18 +302,18 @@ func (g *resident) plug(m *member) (tap *os.File) {
 }
 
 // guest adds a running machine that answers at ports 80 and 81.
-func (r *region) guest(host int, network, ip, public, group string) *resident {
+func (r *region) guest(host int, network, ip, public, group string) *clusterGuest {
 	g := r.place(host, network, ip, public, group)
 	var err error
 	g.ns, err = link.EnsureNamespace("guest-" + g.iface.ID)
 	must(r.t, err)
-	must(r.t, g.ns.Do(func() error { g.card = openTap(r.t, "eth0"); return nil }))
+	must(r.t, g.ns.Do(func() error { g.nic = openTap(r.t, "eth0"); return nil }))
 	r.t.Cleanup(g.stop)
 	shell(r.t, g.ns, "ip link set lo up; ip link set eth0 address %s up", g.iface.MAC)
 	g.connect(g.tap)
 	g.pumps.Go(func() {
 		buf := make([]byte, 70000)
-		for n, err := g.card.Read(buf); err == nil; n, err = g.card.Read(buf) {
+		for n, err := g.nic.Read(buf); err == nil; n, err = g.nic.Read(buf) {
 			_, _ = g.out.Load().Write(buf[:n])
 		}
 	})
@@ -322,14 +322,14 @@ func (r *region) guest(host int, network, ip, public, group string) *resident {
 	return g
 }
 
-func (g *resident) connect(tap *os.File) {
+func (g *clusterGuest) connect(tap *os.File) {
 	g.tap = tap
 	g.out.Store(tap)
-	g.pumps.Go(func() { g.pump(tap, g.card) })
+	g.pumps.Go(func() { g.pump(tap, g.nic) })
 }
 
 // move takes a running guest to another host in the steps of a live migration. It calls meanwhile when both have a tap.
-func (r *region) move(g *resident, host int, meanwhile func()) {
+func (r *region) move(g *clusterGuest, host int, meanwhile func()) {
 	g.also = r.hosts[host]
 	r.apply()
 	tap := g.plug(g.also)

@@ -56,29 +56,29 @@ func TestGroupsAcrossHosts(t *testing.T) {
 	stranger := r.guest(2, "vpc-1", "10.0.0.12", "", "sg-2")
 	seenAs(t, friend.ns, "10.0.0.10:80", "10.0.0.11")
 	seenAs(t, stranger.ns, "10.0.0.11:80", "10.0.0.12")
-	closed(t, way{friend.ns, "10.0.0.10:81"}, way{stranger.ns, "10.0.0.10:80"}, way{web.ns, "10.0.0.11:80"}) // web has no egress rule
+	closed(t, connectionPath{friend.ns, "10.0.0.10:81"}, connectionPath{stranger.ns, "10.0.0.10:80"}, connectionPath{web.ns, "10.0.0.11:80"}) // web has no egress rule
 
 	// The same addresses in another network.
 	twin := r.guest(1, "vpc-2", "10.0.0.11", "", "sg-1")
 	r.guest(0, "vpc-2", "10.0.0.10", "", "sg-1")
 	seenAs(t, twin.ns, "10.0.0.10:81", "10.0.0.11")
-	closed(t, way{twin.ns, "10.0.0.12:80"}, way{friend.ns, "10.0.0.10:81"})
+	closed(t, connectionPath{twin.ns, "10.0.0.12:80"}, connectionPath{friend.ns, "10.0.0.10:81"})
 
 	// These guests send 1,500 bytes, like those that began on a single host.
 	ends := connection(t, friend.ns, web.ns, "10.0.0.10", 90)
 	must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
 	must(t, carry(ends[1], ends[0], make([]byte, 1<<20), 30*time.Second))
-	if told := stranger.dhcp(); !strings.Contains(told, "mtu=1450") {
-		t.Errorf("DHCP: %s", told)
+	if output := stranger.dhcp(); !strings.Contains(output, "mtu=1450") {
+		t.Errorf("DHCP: %s", output)
 	}
-	if told := in(t, friend.ns, "busybox", "nslookup", "-type=a", "ip-10-0-0-12.internal", "10.0.0.2"); !strings.Contains(told, "10.0.0.12") {
-		t.Errorf("DNS: %s", told)
+	if output := in(t, friend.ns, "busybox", "nslookup", "-type=a", "ip-10-0-0-12.internal", "10.0.0.2"); !strings.Contains(output, "10.0.0.12") {
+		t.Errorf("DNS: %s", output)
 	}
 
 	// Packets pass without the server, and the next one keeps the connections and catches up.
 	r.hosts[0].kill()
 	seenAs(t, friend.ns, "10.0.0.10:80", "10.0.0.11")
-	r.guests = []*resident{web, friend}
+	r.guests = []*clusterGuest{web, friend}
 	r.hosts[0].start()
 	r.apply()
 	must(t, carry(ends[1], ends[0], []byte("still"), 30*time.Second))
@@ -95,7 +95,7 @@ func TestGroupsAcrossHosts(t *testing.T) {
 }
 
 // inject sends a VXLAN packet of vpc-1 for a guest's UDP port 7, which claims to be from a host and a source address.
-func inject(t *testing.T, from *link.Namespace, claimed *member, source string, to *resident, text string) {
+func inject(t *testing.T, from *link.Namespace, claimed *member, source string, to *clusterGuest, text string) {
 	t.Helper()
 	frame := udp(link.HostMAC(claimed.addr), link.HostMAC(to.host.addr), source, to.ip(), 7, 7, text)
 	sendUDP(t, from, netip.AddrPortFrom(to.host.addr, netfw.OverlayPort).String(), append([]byte{8, 0, 0, 0, 0, 0, 1, 0}, frame...))
@@ -151,7 +151,7 @@ func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	seenAs(t, tenant.ns, "10.0.0.101:22", "10.0.0.2")
 	victim.host.further = []netip.Addr{netip.MustParseAddr("10.0.0.101")}
 	r.apply()
-	closed(t, way{tenant.ns, "10.0.0.1:22"}, way{tenant.ns, "10.0.0.101:22"}, way{tenant.ns, "10.0.0.101:9000"})
+	closed(t, connectionPath{tenant.ns, "10.0.0.1:22"}, connectionPath{tenant.ns, "10.0.0.101:22"}, connectionPath{tenant.ns, "10.0.0.101:9000"})
 
 	inject(t, third.host.ns, third.host, owner.ip(), victim, "a host with an address of another")
 	inject(t, third.host.ns, owner.host, owner.ip(), victim, "a host with the MAC of another")
@@ -174,10 +174,10 @@ func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	expect("without the source check")
 }
 
-func TestPublicAddressesFollow(t *testing.T) {
+func TestPublicAddressesFollowTheirInterfaces(t *testing.T) {
 	r := newRegion(t, Call{Masquerade: true})
 	const public = "203.0.113.5"
-	var holders []*resident
+	var holders []*clusterGuest
 	for k := range r.hosts {
 		holders = append(holders, r.guest(k, "vpc-1", fmt.Sprintf("10.1.0.1%d", k), "", "sg-1"))
 		holders[k].listen(100 + k)
@@ -255,7 +255,7 @@ func TestConnectionsOutliveMoves(t *testing.T) {
 }
 
 // overhears reports whether a text that a guest sends can be read on the hosts' network.
-func (r *region) overhears(from, to *resident) bool {
+func (r *region) overhears(from, to *clusterGuest) bool {
 	var fd int
 	must(r.t, r.lan.Do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.ETH_P_ALL<<8)
@@ -309,7 +309,7 @@ func TestEncryptionBetweenHosts(t *testing.T) {
 	a.host.start()
 	r.apply()
 	must(t, carry(ends[1], ends[0], make([]byte, 1<<20), time.Minute))
-	if told := a.dhcp(); !strings.Contains(told, "mtu=1390") {
-		t.Errorf("DHCP: %s", told)
+	if output := a.dhcp(); !strings.Contains(output, "mtu=1390") {
+		t.Errorf("DHCP: %s", output)
 	}
 }

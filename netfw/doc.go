@@ -37,7 +37,7 @@
 // # Several hosts
 //
 // ApplyCluster names the other hosts, and Network.Remote their interfaces. To move a running guest, connect its interface
-// on the target as Away, pause the guest, pass the source's Connections to the target's Track, and apply the new place on
+// on the target as Standby, pause the guest, pass the source's Connections to the target's Track, and apply the new place on
 // all hosts. Encryption and the answers to ARP for public addresses end with the process.
 //
 // # What it needs

@@ -19,7 +19,7 @@ func (n *network) firewall(want *Network, desired map[string]Interface) nft.Fire
 		Groups:   want.Groups,
 		Overlay:  want.VNI != 0,
 		Peers:    n.overlay.peers,
-		Subnets:  n.filtered(want, desired),
+		Subnets:  n.filteredSubnets(want, desired),
 	}
 	if n.taps == nil {
 		n.taps = n.translate(want, desired)
@@ -28,8 +28,8 @@ func (n *network) firewall(want *Network, desired map[string]Interface) nft.Fire
 	return f
 }
 
-// filtered returns the subnets that have interfaces on this host, and an ACL or routes for the firewall to enforce.
-func (n *network) filtered(want *Network, desired map[string]Interface) (all []nft.Subnet) {
+// filteredSubnets returns the subnets that have interfaces on this host, and an ACL or routes for the firewall to enforce.
+func (n *network) filteredSubnets(want *Network, desired map[string]Interface) (all []nft.Subnet) {
 	for _, s := range want.Subnets {
 		out := nft.Subnet{ID: s.ID, Blocks: []netip.Prefix{s.CIDR}, Routes: want.uplinkRoutes(s.ID)}
 		if acl, ok := want.ACLs[s.ID]; ok {
@@ -127,23 +127,23 @@ func (h *Host) uplinkAddress(network string) (netip.Addr, error) {
 	}
 	for a, owner := range taken {
 		if owner == name {
-			h.promised[a] = network
+			h.reserved[a] = network
 			return a, nil
 		}
 	}
 	for a := h.cfg.Uplinks.Masked().Addr().Next(); h.cfg.Uplinks.Contains(a); a = a.Next() {
 		// An address may be reserved for a network that has no route for it yet.
-		if _, ok := taken[a]; ok || h.promised[a] != "" && h.promised[a] != network {
+		if _, ok := taken[a]; ok || h.reserved[a] != "" && h.reserved[a] != network {
 			continue
 		}
-		h.promised[a] = network
+		h.reserved[a] = network
 		return a, nil
 	}
 	return netip.Addr{}, fmt.Errorf("no address is left in %s", h.cfg.Uplinks)
 }
 
 func (i *Interface) equal(o *Interface) bool {
-	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname && i.Away == o.Away &&
+	return i.ID == o.ID && i.Subnet == o.Subnet && i.AnySource == o.AnySource && i.Hostname == o.Hostname && i.Standby == o.Standby &&
 		slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addresses, o.Addresses) && slices.Equal(i.Groups, o.Groups)
 }
 

@@ -175,7 +175,7 @@ func (g *guest) pings(addr string) bool {
 	return ok
 }
 
-func TestInvalidPartsHoldNothingUp(t *testing.T) {
+func TestInvalidPartsDoNotBlockValidOnes(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-a4", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1"), openGroup("sg-2")}

@@ -38,8 +38,8 @@ func (n *network) natBindings() map[netip.Addr]natBinding {
 // lists the taps before the change. For a network of an earlier process, had is unknown, and that process may have been
 // killed before it deleted connections. So endFlows then deletes those that could not begin under the present rules.
 // An interface that moves to another host keeps its connections with the guests that stay.
-func (n *network) endFlows(want *Network, had []nft.Tap, adopts, remoteChanged bool) error {
-	if !adopts && !remoteChanged && !n.staleFlows && len(had) == len(n.taps) && (len(had) == 0 || &had[0] == &n.taps[0]) {
+func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChanged bool) error {
+	if !adopts && !remoteChanged && !n.staleFlows && len(previous) == len(n.taps) && (len(previous) == 0 || &previous[0] == &n.taps[0]) {
 		return nil // the same slice: the taps have not changed
 	}
 	before, now := n.bindings, n.natBindings()
@@ -69,7 +69,7 @@ func (n *network) endFlows(want *Network, had []nft.Tap, adopts, remoteChanged b
 		plugged[TapName(n.host.cfg.Prefix, r.ID)] = true
 	}
 	// An address without a plugged guest has no valid connections: its former guest is gone.
-	nobodys := func(a netip.Addr) bool {
+	unassigned := func(a netip.Addr) bool {
 		return !plugged[now[a].tap] && want.contains(a) && !slices.Contains(local, a)
 	}
 	ends := func(f link.Flow) bool {
@@ -79,7 +79,7 @@ func (n *network) endFlows(want *Network, had []nft.Tap, adopts, remoteChanged b
 		case f.Src != f.ReplyDst && now[f.Src].source != f.ReplyDst, f.Dst != f.ReplySrc && now[f.ReplySrc].public != f.Dst:
 			return true
 		}
-		return nobodys(f.ReplySrc) || nobodys(f.Src) && !anySource
+		return unassigned(f.ReplySrc) || unassigned(f.Src) && !anySource
 	}
 	var err error
 	if adopts || n.staleFlows {

@@ -25,7 +25,7 @@ func (g *guest) flow(addr string) net.Conn {
 
 // Flows end when what they were made with is gone, be it that the process that takes it away lives, or that one was killed
 // before it came to ending them.
-func TestFlowsEndWithWhatTheyWereMadeWith(t *testing.T) {
+func TestFlowsEndWhenTheirTranslationChanges(t *testing.T) {
 	ext := outside(t)
 	listenIn(t, ext, 8000)
 	public, other := netip.MustParseAddr("203.0.113.5"), netip.MustParseAddr("203.0.113.6")
@@ -138,8 +138,8 @@ func TestFlowsEndWithTheGuest(t *testing.T) {
 			a := c.guest(n, "10.0.0.10", "sg-1").static()
 			b := c.guest(n, "10.0.0.11", "sg-2").static()
 			got := b.watch(udpTo(9000))
-			there := udp(a.iface.MAC, routerMAC(), a.ip(), b.ip(), 9000, 9000, "answer")
-			a.send(there)
+			existing := udp(a.iface.MAC, routerMAC(), a.ip(), b.ip(), 9000, 9000, "answer")
+			a.send(existing)
 			if settle(got, 1) != 0 {
 				t.Fatal("the group is open")
 			}
@@ -148,7 +148,7 @@ func TestFlowsEndWithTheGuest(t *testing.T) {
 			if settle(seen, 1) != 1 {
 				t.Fatal("the question does not arrive")
 			}
-			a.send(there)
+			a.send(existing)
 			if settle(got, 1) != 1 {
 				t.Fatal("the answer does not arrive")
 			}
@@ -156,7 +156,7 @@ func TestFlowsEndWithTheGuest(t *testing.T) {
 			between(c, n, b)
 			b.start()
 			b.static()
-			a.send(there)
+			a.send(existing)
 			if settle(got, 2) != 1 {
 				t.Error("a flow outlives the guest that began it")
 			}
@@ -165,7 +165,7 @@ func TestFlowsEndWithTheGuest(t *testing.T) {
 }
 
 // A rule that the caller changes in the list that it gave is a change like any other.
-func TestListsStayTheCallers(t *testing.T) {
+func TestApplyCopiesTheCallersSlices(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-a7", "10.0.0.0/16")
 	n.Groups = []netfw.Group{{ID: "sg-1", Egress: []netfw.Rule{cidr(netfw.TCP, 80, 80, "0.0.0.0/0")}, Remote: []netip.Addr{netip.MustParseAddr("10.0.9.9")}},

@@ -62,7 +62,7 @@ func TestOneGuestCannotTakeAllSockets(t *testing.T) {
 
 // A guest may send its resolver 1,024 packets a second, as on EC2; what is more is dropped, and another guest does not notice.
 // https://docs.aws.amazon.com/vpc/latest/userguide/AmazonDNS-concepts.html#vpc-dns-limits
-func TestGuestsHaveARateOfQuestions(t *testing.T) {
+func TestDNSQueriesAreRateLimited(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-f9", "10.0.0.0/16")
 	a, b := c.guest(n, "10.0.0.10").static(), c.guest(n, "10.0.0.11").static()
@@ -75,13 +75,13 @@ func TestGuestsHaveARateOfQuestions(t *testing.T) {
 	greedy := ask(a)
 	q := new(dns.Msg).SetQuestion("ip-10-0-0-10.ec2.internal.", dns.TypeA)
 	begin := time.Now()
-	answered := make(chan int)
+	responses := make(chan int)
 	go func() {
 		count := 0
 		for {
 			_ = greedy.SetReadDeadline(time.Now().Add(time.Second))
 			if _, err := greedy.ReadMsg(); err != nil {
-				answered <- count
+				responses <- count
 				return
 			}
 			count++
@@ -97,7 +97,7 @@ func TestGuestsHaveARateOfQuestions(t *testing.T) {
 	if m, _, err := (&dns.Client{Timeout: 10 * time.Second}).ExchangeWithConn(q, ask(b)); err != nil || len(m.Answer) != 1 {
 		t.Errorf("the resolver answers another guest %v, %v", m, err)
 	}
-	if got, most := <-answered, int(1024*(took.Seconds()+1.5)); got == 0 || got > most {
+	if got, most := <-responses, int(1024*(took.Seconds()+1.5)); got == 0 || got > most {
 		t.Errorf("%d of 6000 questions in %v were answered, want some and at most %d", got, took, most)
 	}
 }

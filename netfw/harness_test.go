@@ -103,7 +103,7 @@ type guest struct {
 	iface netfw.Interface
 	ns    *link.Namespace
 	tap   *os.File // the guest's end of its tap
-	card  *os.File // the other side of eth0
+	nic   *os.File // the other side of eth0
 	seen  atomic.Pointer[func([]byte)]
 	pumps sync.WaitGroup
 }
@@ -137,7 +137,7 @@ func (g *guest) start() {
 		g.t.Fatal(err)
 	}
 	g.t.Cleanup(g.stop)
-	must(g.t, g.ns.Do(func() error { g.card = openTap(g.t, "eth0"); return nil }))
+	must(g.t, g.ns.Do(func() error { g.nic = openTap(g.t, "eth0"); return nil }))
 	eth, err := g.ns.Handle.LinkByName("eth0")
 	must(g.t, err)
 	must(g.t, g.ns.Handle.LinkSetHardwareAddr(eth, g.iface.MAC))
@@ -145,8 +145,8 @@ func (g *guest) start() {
 	must(g.t, err)
 	must(g.t, g.ns.Handle.LinkSetUp(lo))
 	must(g.t, g.ns.Handle.LinkSetUp(eth))
-	g.pumps.Go(func() { g.pump(g.tap, g.card) })
-	g.pumps.Go(func() { g.pump(g.card, g.tap) })
+	g.pumps.Go(func() { g.pump(g.tap, g.nic) })
+	g.pumps.Go(func() { g.pump(g.nic, g.tap) })
 	must(g.t, g.c.host.Plug(ctx, g.netID, g.iface.ID))
 }
 
@@ -195,7 +195,7 @@ func (g *guest) stop() {
 		return
 	}
 	_ = g.tap.Close()
-	_ = g.card.Close()
+	_ = g.nic.Close()
 	g.pumps.Wait()
 	g.ns.Close()
 	if err := link.RemoveNamespace("guest-" + g.iface.ID); err != nil {

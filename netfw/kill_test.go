@@ -31,7 +31,7 @@ var (
 )
 
 // start starts this program in a role, with what it reads first.
-func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.Cmd, in io.WriteCloser, out *bufio.Reader, said *bytes.Buffer) {
+func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.Cmd, in io.WriteCloser, out *bufio.Reader, stderr *bytes.Buffer) {
 	t.Helper()
 	exe, err := os.Executable()
 	must(t, err)
@@ -42,22 +42,22 @@ func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.C
 	must(t, err)
 	pipe, err := cmd.StdoutPipe()
 	must(t, err)
-	said = new(bytes.Buffer)
-	cmd.Stderr = said
+	stderr = new(bytes.Buffer)
+	cmd.Stderr = stderr
 	must(t, cmd.Start())
 	must(t, json.NewEncoder(in).Encode(w))
-	return cmd, in, bufio.NewReader(pipe), said
+	return cmd, in, bufio.NewReader(pipe), stderr
 }
 
 // reference is what a world looks like that was made at once, on a host that had nothing.
 func reference(t *testing.T, w world) string {
 	t.Helper()
-	cmd, in, out, said := startRole(t, roleReference, w, syscall.CLONE_NEWNET|syscall.CLONE_NEWNS)
+	cmd, in, out, stderr := startRole(t, roleReference, w, syscall.CLONE_NEWNET|syscall.CLONE_NEWNS)
 	must(t, in.Close())
 	b, err := io.ReadAll(out)
 	must(t, err)
 	if err := cmd.Wait(); err != nil {
-		t.Fatalf("reference: %v\n%s", err, said)
+		t.Fatalf("reference: %v\n%s", err, stderr)
 	}
 	return string(b)
 }
@@ -136,14 +136,14 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	adopted := 0
 	for round := range *kills {
 		w := randomWorld(r)
-		cmd, in, out, said := startRole(t, roleServer, w, 0)
+		cmd, in, out, stderr := startRole(t, roleServer, w, 0)
 		kill := func() {
 			_ = cmd.Process.Kill()
 			_ = in.Close()
 			_, _ = io.Copy(io.Discard, out)
 			_ = cmd.Wait()
 			if !cmd.ProcessState.Sys().(syscall.WaitStatus).Signaled() {
-				t.Fatalf("round %d: the process ended by itself: %s", round, said)
+				t.Fatalf("round %d: the process ended by itself: %s", round, stderr)
 			}
 		}
 		if r.IntN(3) == 0 {
@@ -152,7 +152,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 			continue
 		}
 		if line, err := out.ReadString('\n'); line != "adopted\n" {
-			t.Fatalf("round %d: the process does not adopt: %v %s", round, err, said)
+			t.Fatalf("round %d: the process does not adopt: %v %s", round, err, stderr)
 		}
 		adopted++
 		have, err := snapshot()

@@ -51,9 +51,9 @@ func TestMain(m *testing.M) {
 
 // inOwnNamespace tells whether the parent has another network.
 func inOwnNamespace() bool {
-	mine, err := os.Readlink("/proc/self/ns/net")
+	owned, err := os.Readlink("/proc/self/ns/net")
 	parents, perr := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", os.Getppid()))
-	return err == nil && perr == nil && mine != parents
+	return err == nil && perr == nil && owned != parents
 }
 
 // The host of the tests, and an outside that it is connected to.

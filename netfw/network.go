@@ -19,23 +19,23 @@ type network struct {
 	host *Host
 	id   string
 	// mu is held while the network changes. The services do not need it, because they read the view.
-	mu         sync.Mutex
-	removed    bool
-	ns         *link.Namespace
-	table      *nft.Table
-	ready      bool                 // the namespace is set up, and links of an earlier process have been handled
-	router     *Network             // the settings that the router was last configured with
-	plugged    map[string]Interface // by id, with the settings that their taps were last configured with
-	desired    map[string]Interface
-	order      []Interface  // the interfaces of the last Apply, if all were valid; otherwise nil
-	uplink     netip.Addr   // the network's address on the host, if it has one
-	public     []netip.Addr // the addresses that are routed to the uplink; nil if unknown
-	mtu        int
-	taps       []nft.Tap                 // the desired interfaces, converted for the firewall; nil if that is still to be done
-	settled    bool                      // links and public addresses were configured without an error
-	staleFlows bool                      // tracked connections may remain that should have been deleted
-	bindings   map[netip.Addr]natBinding // as they were when connections were last ended
-	overlay    overlay
+	mu           sync.Mutex
+	removed      bool
+	ns           *link.Namespace
+	table        *nft.Table
+	ready        bool                 // the namespace is set up, and links of an earlier process have been handled
+	router       *Network             // the settings that the router was last configured with
+	plugged      map[string]Interface // by id, with the settings that their taps were last configured with
+	desired      map[string]Interface
+	order        []Interface  // the interfaces of the last Apply, if all were valid; otherwise nil
+	uplink       netip.Addr   // the network's address on the host, if it has one
+	public       []netip.Addr // the addresses that are routed to the uplink; nil if unknown
+	mtu          int
+	taps         []nft.Tap                 // the desired interfaces, converted for the firewall; nil if that is still to be done
+	linksApplied bool                      // links and public addresses were configured without an error
+	staleFlows   bool                      // tracked connections may remain that should have been deleted
+	bindings     map[netip.Addr]natBinding // as they were when connections were last ended
+	overlay      overlay
 	services
 }
 
@@ -92,7 +92,7 @@ func (n *network) apply(want *Network) error {
 		return err
 	}
 	var errs []error
-	note := func(what string, err error) {
+	addError := func(what string, err error) {
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: %s: %w", n.id, what, err))
 		}
@@ -100,48 +100,48 @@ func (n *network) apply(want *Network) error {
 	desired, same := n.desired, n.unchanged(want)
 	if !same {
 		var bad []error
-		desired, bad = n.choose(want)
+		desired, bad = n.validInterfaces(want)
 		errs = append(errs, bad...)
 	}
 	if !same || !n.ready {
-		note("unplug", n.unplug(desired))
+		addError("unplug", n.unplug(desired))
 	}
-	had, adopts := n.taps, !n.ready
+	previous, adopts := n.taps, !n.ready
 	moved := n.overlay.setRemote(want.Remote)
 	if !same {
 		n.taps = nil
 	}
 	// If the interfaces have not changed, neither has what depends only on them.
-	rest := same && n.settled && n.mtu == want.mtu()
+	linksCurrent := same && n.linksApplied && n.mtu == want.mtu()
 	var egress error
-	if !rest && n.uplink == (netip.Addr{}) && needsUplinkAddress(desired) && !n.host.cfg.Isolated {
+	if !linksCurrent && n.uplink == (netip.Addr{}) && needsUplinkAddress(desired) && !n.host.cfg.Isolated {
 		addr, err := n.host.uplinkAddress(n.id)
-		note("uplink", err)
+		addError("uplink", err)
 		egress = err
 		n.uplink, n.taps = addr, nil
 	}
-	note("firewall", n.table.Apply(n.firewall(want, desired)))
-	note("router", n.ensureRouter(want))
-	note("overlay", n.ensureOverlay(want.VNI))
-	public := n.ensurePublic(desired, rest)
-	note("public addresses", public)
+	addError("firewall", n.table.Apply(n.firewall(want, desired)))
+	addError("router", n.ensureRouter(want))
+	addError("overlay", n.ensureOverlay(want.VNI))
+	public := n.ensurePublic(desired, linksCurrent)
+	addError("public addresses", public)
 	n.desired = desired
 	if !same || moved || !n.published(want) {
 		n.publish(want)
 	}
-	note("services", n.serve())
-	if !rest {
+	addError("services", n.serve())
+	if !linksCurrent {
 		links := n.ensurePlugged(want)
-		note("links", links)
-		n.settled = egress == nil && public == nil && links == nil
+		addError("links", links)
+		n.linksApplied = egress == nil && public == nil && links == nil
 	}
-	note("flows", n.endFlows(want, had, adopts, moved))
+	addError("flows", n.endFlows(want, previous, adopts, moved))
 	return errors.Join(errs...)
 }
 
 // unchanged reports whether the interfaces, their order and the router settings are the same as in the last Apply.
 func (n *network) unchanged(want *Network) bool {
-	if n.order == nil || len(n.order) != len(want.Interfaces) || !n.routed(want) {
+	if n.order == nil || len(n.order) != len(want.Interfaces) || !n.routerCurrent(want) {
 		return false
 	}
 	for k := range want.Interfaces {
@@ -152,9 +152,9 @@ func (n *network) unchanged(want *Network) bool {
 	return true
 }
 
-// choose returns the desired interfaces and the errors of invalid ones. An invalid interface that was applied before keeps
+// validInterfaces returns the desired interfaces and the errors of invalid ones. An invalid interface that was applied before keeps
 // its tap, which the guest has open, and loses all addresses and rules.
-func (n *network) choose(want *Network) (map[string]Interface, []error) {
+func (n *network) validInterfaces(want *Network) (map[string]Interface, []error) {
 	var errs []error
 	subnets := make(map[string]Subnet, len(want.Subnets))
 	for _, s := range want.Subnets {
@@ -232,15 +232,15 @@ func (n *network) unplug(desired map[string]Interface) error {
 	return errors.Join(errs...)
 }
 
-// routed reports whether the router has the desired settings.
-func (n *network) routed(want *Network) bool {
+// routerCurrent reports whether the router has the desired settings.
+func (n *network) routerCurrent(want *Network) bool {
 	return n.router != nil && n.router.MTU == want.MTU && n.router.NoDNS == want.NoDNS && slices.Equal(n.router.CIDRs, want.CIDRs) &&
 		slices.Equal(n.router.Subnets, want.Subnets)
 }
 
 // ensureRouter configures the addresses of the router, the routes for the network's blocks and the uplink.
 func (n *network) ensureRouter(want *Network) error {
-	if n.routed(want) {
+	if n.routerCurrent(want) {
 		return nil
 	}
 	if err := n.ns.EnsureRouter(); err != nil {
@@ -270,7 +270,7 @@ func (n *network) ensurePublic(desired map[string]Interface, same bool) error {
 		seen[n.uplink] = true
 	}
 	for _, i := range desired {
-		if i.Away {
+		if i.Standby {
 			continue
 		}
 		for _, a := range i.Addresses {
@@ -385,9 +385,9 @@ func (h *Host) Remove(ctx context.Context, id string) error {
 	h.mu.Unlock()
 	h.allocate.Lock()
 	defer h.allocate.Unlock()
-	its := func(_ netip.Addr, of string) bool { return of == id }
-	maps.DeleteFunc(h.promised, its)
-	maps.DeleteFunc(h.routed, its)
+	ofNetwork := func(_ netip.Addr, of string) bool { return of == id }
+	maps.DeleteFunc(h.reserved, ofNetwork)
+	maps.DeleteFunc(h.routed, ofNetwork)
 	return h.announce()
 }
 

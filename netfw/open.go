@@ -41,10 +41,10 @@ type Host struct {
 	}
 	cluster  cluster
 	underlay atomic.Pointer[link.Underlay] // nil until the host has joined a cluster
-	// allocate guards promised and routed. It is held while a network gets its address on the host or the routes of its
-	// public addresses. promised says for which network an address is reserved, routed to which network it is routed.
+	// allocate guards reserved and routed. It is held while a network gets its address on the host or the routes of its
+	// public addresses. reserved says for which network an address is reserved, routed to which network it is routed.
 	allocate sync.Mutex
-	promised map[netip.Addr]string
+	reserved map[netip.Addr]string
 	routed   map[netip.Addr]string
 	// announcer is nil on a single host. It is set with both allocate and cluster locked.
 	announcer *link.Announcer
@@ -81,7 +81,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 		return nil, fmt.Errorf("%w: nftables: %w", ErrUnsupported, err)
 	}
 	h.done, h.stop = context.WithCancel(context.WithoutCancel(ctx))
-	h.mu.networks, h.promised, h.routed = map[string]*network{}, map[netip.Addr]string{}, map[netip.Addr]string{}
+	h.mu.networks, h.reserved, h.routed = map[string]*network{}, map[netip.Addr]string{}, map[netip.Addr]string{}
 	return h, nil
 }
 

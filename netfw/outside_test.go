@@ -187,7 +187,7 @@ func TestEgressWithoutPublicAddress(t *testing.T) {
 	a.mustNotReach("10.0.200.1:80")
 }
 
-func TestNetworksApart(t *testing.T) {
+func TestVPCsAreIsolated(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	var guests []*guest
 	for _, id := range []string{"vpc-c1", "vpc-c2"} {

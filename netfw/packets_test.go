@@ -57,8 +57,8 @@ func udp6(src, dst string, sport, dport uint16, payload string) []byte {
 	return p
 }
 
-func icmp6(src, dst string, kind, code byte, rest []byte) []byte {
-	p := ip6(src, dst, 58, append([]byte{kind, code, 0, 0}, rest...))
+func icmp6(src, dst string, kind, code byte, linksCurrent []byte) []byte {
+	p := ip6(src, dst, 58, append([]byte{kind, code, 0, 0}, linksCurrent...))
 	binary.BigEndian.PutUint16(p[42:], sum6(p))
 	return p
 }
@@ -420,9 +420,9 @@ func TestFragmentsAndLongPackets(t *testing.T) {
 		t.Error("a long packet that may not be cut up arrives")
 	}
 	l.mu.Lock()
-	told := false
+	output := false
 	for _, f := range l.frames[l.a] { // ICMP: fragmentation needed, by the router, with the MTU
-		told = told || len(f) > 42 && f[12] == 8 && f[13] == 0 && f[23] == 1 && f[34] == 3 && f[35] == 4 && binary.BigEndian.Uint16(f[40:]) == 1500 && bytes.Equal(f[26:30], []byte{10, 0, 0, 1})
+		output = output || len(f) > 42 && f[12] == 8 && f[13] == 0 && f[23] == 1 && f[34] == 3 && f[35] == 4 && binary.BigEndian.Uint16(f[40:]) == 1500 && bytes.Equal(f[26:30], []byte{10, 0, 0, 1})
 	}
 	for _, f := range l.frames[l.b] {
 		if len(f) > 14+1500 {
@@ -430,13 +430,13 @@ func TestFragmentsAndLongPackets(t *testing.T) {
 		}
 	}
 	l.mu.Unlock()
-	if !told {
+	if !output {
 		t.Error("the sender is not told that the packet was too long")
 	}
 }
 
 // Groups know connections: answers pass where questions did, errors too, and revoking a rule ends nothing that has begun.
-func TestAnswersPass(t *testing.T) {
+func TestRepliesPassAndRevokingARuleEndsNoConnection(t *testing.T) {
 	l := newLane(t)
 	l.allow([]netfw.Rule{cidr(netfw.UDP, 9, 9, "0.0.0.0/0"), cidr(netfw.ICMP, 8, 0, "0.0.0.0/0")}, []netfw.Rule{everywhere()})
 	question := func(port uint16) (k uint16) {

@@ -138,7 +138,7 @@ func (n *network) setUp(l netlink.Link, i Interface, mtu int) error {
 		}
 		hosts = append(hosts, h)
 	}
-	if i.Away {
+	if i.Standby {
 		hosts = nil
 	}
 	if err := n.ns.EnsureTap(l, i.MAC, hosts, mtu); err != nil {

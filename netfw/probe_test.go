@@ -26,9 +26,9 @@ func TestProbeReportsOnlyGuestsThatReply(t *testing.T) {
 	if got := probe(time.Minute, up.iface.ID, down.iface.ID); !maps.Equal(got, want) {
 		t.Fatalf("probing two configured guests: replies from %v, want %v", got, want)
 	}
-	card, err := down.ns.Handle.LinkByName("eth0")
+	nic, err := down.ns.Handle.LinkByName("eth0")
 	must(t, err)
-	must(t, down.ns.Handle.LinkSetDown(card))
+	must(t, down.ns.Handle.LinkSetDown(nic))
 	if got := probe(brief, down.iface.ID, unconfigured.iface.ID, "eni-404"); len(got) > 0 {
 		t.Errorf("probing a card that is down, one without an address and an unknown one: replies from %v, want none", got)
 	}

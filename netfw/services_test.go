@@ -216,9 +216,9 @@ func TestMetadata(t *testing.T) {
 	must(t, g.ns.Handle.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(inner.FD())}))
 	for _, cmd := range []string{"ip addr add 172.17.0.1/16 dev veth0", "ip link set veth0 up", "sysctl -qw net.ipv4.ip_forward=1",
 		"nft add table ip t; add chain ip t c { type nat hook postrouting priority 100; }; add rule ip t c oifname eth0 masquerade"} {
-		tool, rest, _ := strings.Cut(cmd, " ")
+		tool, linksCurrent, _ := strings.Cut(cmd, " ")
 		if tool == "nft" {
-			in(t, g.ns, "nft", rest)
+			in(t, g.ns, "nft", linksCurrent)
 			continue
 		}
 		in(t, g.ns, strings.Fields(cmd)...)

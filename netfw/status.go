@@ -50,17 +50,17 @@ func (h *Host) Interfaces(ctx context.Context, networkID string) ([]Status, erro
 	if err != nil {
 		return nil, err
 	}
-	here, there := byName(inside), byName(outside)
+	inNamespace, existing := byName(inside), byName(outside)
 	out := make([]Status, 0, len(n.desired))
 	for id := range n.desired {
 		s := Status{ID: id, Tap: TapName(h.cfg.Prefix, id), State: Absent}
-		if l, ok := here[s.Tap]; ok {
+		if l, ok := inNamespace[s.Tap]; ok {
 			s.State, s.Carrier = Plugged, carrier(l)
 			if st := l.Attrs().Statistics; st != nil {
 				// What the host transmits is what the guest receives.
 				s.InBytes, s.InPackets, s.OutBytes, s.OutPackets = st.TxBytes, st.TxPackets, st.RxBytes, st.RxPackets
 			}
-		} else if _, ok := there[s.Tap]; ok {
+		} else if _, ok := existing[s.Tap]; ok {
 			s.State = Prepared
 		}
 		d := drops[s.Tap]
@@ -88,16 +88,16 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	}
 	member := h.mu.cluster != nil
 	h.mu.Unlock()
-	mine := map[string]bool{publicOverlayName(h.cfg.Prefix): member, tunnelName(h.cfg.Prefix): member && h.cfg.TunnelSecret != nil}
+	owned := map[string]bool{publicOverlayName(h.cfg.Prefix): member, tunnelName(h.cfg.Prefix): member && h.cfg.TunnelSecret != nil}
 	for _, n := range networks {
 		n.mu.Lock()
 		if n.removed { // what a failed Remove left is a leftover, too
 			n.mu.Unlock()
 			continue
 		}
-		mine[NamespaceName(h.cfg.Prefix, n.id)], mine[uplinkName(h.cfg.Prefix, n.id)] = true, true
+		owned[NamespaceName(h.cfg.Prefix, n.id)], owned[uplinkName(h.cfg.Prefix, n.id)] = true, true
 		for id := range n.desired {
-			mine[TapName(h.cfg.Prefix, id)] = true
+			owned[TapName(h.cfg.Prefix, id)] = true
 		}
 		n.mu.Unlock()
 	}
@@ -107,7 +107,7 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 		return nil, err
 	}
 	for _, name := range names {
-		if !mine[name] {
+		if !owned[name] {
 			left = append(left, Leftover{"namespace", name})
 		}
 	}
@@ -117,7 +117,7 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	}
 	for _, l := range links {
 		a := l.Attrs()
-		if mine[a.Name] || !h.ownsLink(a.Name, a.Alias) {
+		if owned[a.Name] || !h.ownsLink(a.Name, a.Alias) {
 			continue
 		}
 		kind := "tap"
@@ -131,11 +131,11 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 		left = append(left, Leftover{kind, a.Name})
 	}
 	if len(networks) == 0 && !member {
-		there, err := h.outside.Exists()
+		existing, err := h.outside.Exists()
 		if err != nil {
 			return nil, err
 		}
-		if there {
+		if existing {
 			left = append(left, Leftover{"table", tableName + "_" + h.cfg.Prefix})
 		}
 	}
@@ -148,8 +148,8 @@ func (h *Host) ownsLink(name, have string) bool {
 	if strings.HasPrefix(have, alias(h.cfg.Prefix, "")) {
 		return true
 	}
-	rest, ok := strings.CutPrefix(name, h.cfg.Prefix)
-	return ok && have == "" && len(name) == 15 && (rest[0] == 't' || rest[0] == 'u') && strings.Trim(rest[1:], "0123456789abcdef") == ""
+	linksCurrent, ok := strings.CutPrefix(name, h.cfg.Prefix)
+	return ok && have == "" && len(name) == 15 && (linksCurrent[0] == 't' || linksCurrent[0] == 'u') && strings.Trim(linksCurrent[1:], "0123456789abcdef") == ""
 }
 
 // Sweep removes the leftovers and returns those that it removed.

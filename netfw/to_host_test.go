@@ -163,7 +163,7 @@ func withoutNamed(t *testing.T) {
 
 // Somebody else adds a network namespace while guests run: "ip netns" mounts the folder of the names upon itself when it is the first.
 // Networks go all the same, and come back.
-func TestNamespacesOfOthers(t *testing.T) {
+func TestNetworksAreRemovedDespiteForeignNamespaces(t *testing.T) {
 	for name, before := range map[string]func(t *testing.T, vpc string){
 		"made now": func(*testing.T, string) {},
 		"made by an earlier version": func(t *testing.T, vpc string) {

@@ -50,7 +50,7 @@ func (s *Service) CreateACL(ctx context.Context, account, vpc string, tagged tag
 }
 
 func (tx *Tx) ownACL(id string) (*ACL, error) {
-	return own(tx, tx.state().acls, id, read[ACL])
+	return getOwned(tx, tx.state().acls, id, read[ACL])
 }
 
 // DeleteACL deletes an ACL. It fails for a default ACL and for one that is associated with a subnet.

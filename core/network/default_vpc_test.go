@@ -56,7 +56,7 @@ func TestDefaultVPCRace(t *testing.T) {
 	}
 }
 
-func TestDefaultVPCDeletedAndMadeAnew(t *testing.T) {
+func TestDefaultVPCIsDeletedAndCreatedAgain(t *testing.T) {
 	s := open(t)
 	ctx := t.Context()
 	_, err := s.CreateDefaultVPC(ctx, alice)

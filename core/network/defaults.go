@@ -128,7 +128,7 @@ func allowAll(egress bool) ACLEntry {
 func (tx *Tx) defaultDHCP() *DHCPOptions {
 	st := tx.state()
 	for _, known := range st.dhcps.of(tx.account) {
-		if o := need(tx, st.dhcps, known.ID); o != nil && o.Default {
+		if o := require(tx, st.dhcps, known.ID); o != nil && o.Default {
 			return o
 		}
 	}

@@ -117,7 +117,7 @@ func validDomain(s string) bool {
 func (s *Service) DeleteDHCPOptions(ctx context.Context, account, id string) error {
 	return s.change(ctx, "network.DeleteDHCPOptions", account, func(tx *Tx) error {
 		st := tx.state()
-		o, err := own(tx, st.dhcps, id, read[DHCPOptions])
+		o, err := getOwned(tx, st.dhcps, id, read[DHCPOptions])
 		if err != nil {
 			return err
 		}
@@ -152,7 +152,7 @@ func (s *Service) AssociateDHCPOptions(ctx context.Context, account, id, vpc str
 		c := *v
 		c.DHCPOptions = ""
 		if id != "default" {
-			o, err := own(tx, st.dhcps, id, need[DHCPOptions])
+			o, err := getOwned(tx, st.dhcps, id, require[DHCPOptions])
 			if err != nil {
 				return err
 			}

@@ -57,7 +57,7 @@ func (s *Service) FindAllocation(account string, public string) (string, error) 
 }
 
 func (tx *Tx) ownAllocation(id string) (*ElasticIP, error) {
-	return own(tx, tx.state().elasticIPs, id, read[ElasticIP])
+	return getOwned(tx, tx.state().elasticIPs, id, read[ElasticIP])
 }
 
 // ReleaseAddress releases an Elastic IP.

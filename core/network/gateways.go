@@ -30,7 +30,7 @@ func (s *Service) CreateGateway(ctx context.Context, account string, tagged tags
 }
 
 func (tx *Tx) ownGateway(id string) (*Gateway, error) {
-	return own(tx, tx.state().gateways, id, read[Gateway])
+	return getOwned(tx, tx.state().gateways, id, read[Gateway])
 }
 
 // AttachGateway attaches an internet gateway to a VPC. It fails if the VPC has one already.

@@ -165,7 +165,7 @@ func (tx *Tx) refer(from, to string, n int64) {
 }
 
 func (tx *Tx) ownGroup(id string) (*Group, error) {
-	return own(tx, tx.state().groups, id, read[Group])
+	return getOwned(tx, tx.state().groups, id, read[Group])
 }
 
 // Authorize adds rules to a group and returns them. It adds all of them or none.

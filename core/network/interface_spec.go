@@ -86,7 +86,7 @@ func (tx *Tx) subnet(id, zone string) (*Subnet, error) {
 	if err := checkID(ids.Subnet, id); err != nil {
 		return nil, err
 	}
-	sub := need(tx, tx.state().subnets, id)
+	sub := require(tx, tx.state().subnets, id)
 	if sub == nil || sub.Account != tx.account {
 		return nil, ids.NotFound(ids.Subnet, id)
 	}
@@ -105,7 +105,7 @@ func (tx *Tx) groupsFor(sub *Subnet, byID, byName []string) ([]string, error) {
 		if err := checkID(ids.SecurityGroup, id); err != nil {
 			return nil, err
 		}
-		g := need(tx, st.groups, id)
+		g := require(tx, st.groups, id)
 		if g == nil || g.Account != tx.account {
 			return nil, ids.NotFound(ids.SecurityGroup, id)
 		}
@@ -116,13 +116,13 @@ func (tx *Tx) groupsFor(sub *Subnet, byID, byName []string) ([]string, error) {
 	}
 	for _, name := range byName {
 		h := peek(tx, st.names, groupName(sub.VPC, name))
-		if h == nil || need(tx, st.groups, h.ID) == nil {
+		if h == nil || require(tx, st.groups, h.ID) == nil {
 			return nil, errs.New(errs.NotFound, "InvalidGroup.NotFound", "The security group '%s' does not exist in VPC '%s'", name, sub.VPC).On(name)
 		}
 		out = append(out, h.ID)
 	}
 	if len(out) == 0 {
-		vpc := need(tx, st.vpcs, sub.VPC)
+		vpc := require(tx, st.vpcs, sub.VPC)
 		if vpc == nil {
 			return nil, ids.NotFound(ids.VPC, sub.VPC)
 		}

@@ -24,9 +24,9 @@ func (s *Service) createIdempotent(ctx context.Context, op, account string, tok 
 			return controlstore.Failed(op, err)
 		}
 		defer view.Close()
-		made, seen, err := tok.Lookup(view)
-		if err == nil && seen && len(made) > 0 {
-			id, err = made[0], errSeen
+		createdID, seen, err := tok.Lookup(view)
+		if err == nil && seen && len(createdID) > 0 {
+			id, err = createdID[0], errTokenUsed
 		}
 		return err
 	}
@@ -34,19 +34,19 @@ func (s *Service) createIdempotent(ctx context.Context, op, account string, tok 
 		return "", err
 	}
 	err := s.commit(ctx, op, account, prepare, func(tx *Tx) error {
-		made, err := decide(tx)
-		id = made
-		tok.Record(tx.b, made)
+		createdID, err := decide(tx)
+		id = createdID
+		tok.Record(tx.b, createdID)
 		return err
 	})
-	if errors.Is(err, errSeen) {
+	if errors.Is(err, errTokenUsed) {
 		return id, controlstore.Failed(op, s.CatchUp(ctx))
 	}
 	return id, err
 }
 
-// errSeen means that the client token was used before.
-var errSeen = errors.New("network: client token seen")
+// errTokenUsed means that the client token was used before.
+var errTokenUsed = errors.New("network: client token seen")
 
 // created returns the resource that createIdempotent created, or an error if it was deleted since.
 func created[T any](s *Service, id string, in func(*state) *table[T]) (*T, error) {

@@ -56,7 +56,7 @@ func (s *Service) CreateRouteTable(ctx context.Context, account, vpc string, tag
 }
 
 func (tx *Tx) ownTable(id string) (*RouteTable, error) {
-	return own(tx, tx.state().tables, id, read[RouteTable])
+	return getOwned(tx, tx.state().tables, id, read[RouteTable])
 }
 
 // DeleteRouteTable deletes a route table. It fails for a main route table and for one that is associated with a subnet.
@@ -88,11 +88,11 @@ func (s *Service) AssociateRouteTable(ctx context.Context, account, id, subnet s
 	assoc := ids.New(ids.RouteTableAssociation)
 	err := s.change(ctx, "network.AssociateRouteTable", account, func(tx *Tx) error {
 		st := tx.state()
-		t, err := own(tx, st.tables, id, need[RouteTable])
+		t, err := getOwned(tx, st.tables, id, require[RouteTable])
 		if err != nil {
 			return err
 		}
-		sub, err := own(tx, st.subnets, subnet, read[Subnet])
+		sub, err := getOwned(tx, st.subnets, subnet, read[Subnet])
 		if err != nil {
 			return err
 		}
@@ -151,7 +151,7 @@ func (s *Service) ReplaceTableAssociation(ctx context.Context, account, assoc, i
 	fresh := ids.New(ids.RouteTableAssociation)
 	err := s.change(ctx, "network.ReplaceTableAssociation", account, func(tx *Tx) error {
 		st := tx.state()
-		t, err := own(tx, st.tables, id, need[RouteTable])
+		t, err := getOwned(tx, st.tables, id, require[RouteTable])
 		if err != nil {
 			return err
 		}
@@ -200,7 +200,7 @@ func (tx *Tx) route(t *RouteTable, spec RouteSpec) (Route, error) {
 	case spec.Gateway == "":
 		return r, errs.New(errs.Invalid, MissingParameter, "The request must contain exactly one of gatewayId, natGatewayId, networkInterfaceId, vpcPeeringConnectionId, egressOnlyInternetGatewayId, transitGatewayId, localGatewayId, carrierGatewayId, vpcEndpointId, coreNetworkArn")
 	}
-	gw := need(tx, tx.state().gateways, spec.Gateway)
+	gw := require(tx, tx.state().gateways, spec.Gateway)
 	if gw == nil || gw.Account != tx.account {
 		return r, errs.New(errs.NotFound, "InvalidGatewayID.NotFound", "The gateway ID '%s' does not exist", spec.Gateway).On(spec.Gateway)
 	}
@@ -214,7 +214,7 @@ func (tx *Tx) route(t *RouteTable, spec RouteSpec) (Route, error) {
 }
 
 func (tx *Tx) localRoute(t *RouteTable, d netip.Prefix) bool {
-	vpc := need(tx, tx.state().vpcs, t.VPC)
+	vpc := require(tx, tx.state().vpcs, t.VPC)
 	return vpc != nil && slices.ContainsFunc(vpc.CIDRs, func(c CIDRAssociation) bool { return c.CIDR == d })
 }
 

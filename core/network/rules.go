@@ -171,7 +171,7 @@ func (tx *Tx) peer(g *Group, spec *RuleSpec) (string, error) {
 	if id == g.ID {
 		return id, nil
 	}
-	other := need(tx, st.groups, id)
+	other := require(tx, st.groups, id)
 	switch {
 	case other == nil || other.Account != tx.account || spec.Owner != "" && spec.Owner != other.Account:
 		return "", ids.NotFound(ids.SecurityGroup, id)

@@ -145,7 +145,7 @@ func (s *Service) CreateDefaultSubnet(ctx context.Context, account, zone string)
 func (s *Service) DeleteSubnet(ctx context.Context, account, id string) error {
 	return s.change(ctx, "network.DeleteSubnet", account, func(tx *Tx) error {
 		st := tx.state()
-		sub, err := own(tx, st.subnets, id, read)
+		sub, err := getOwned(tx, st.subnets, id, read)
 		if err != nil {
 			return err
 		}
@@ -175,7 +175,7 @@ type SubnetChange struct {
 // ModifySubnet changes attributes of a subnet.
 func (s *Service) ModifySubnet(ctx context.Context, account, id string, c SubnetChange) error {
 	return s.change(ctx, "network.ModifySubnet", account, func(tx *Tx) error {
-		sub, err := own(tx, tx.state().subnets, id, read)
+		sub, err := getOwned(tx, tx.state().subnets, id, read)
 		if err != nil {
 			return err
 		}

@@ -116,16 +116,16 @@ func (t *table[T]) of(account string) []*T { return t.after(account, "", 0) }
 // after returns at most n records of an account, sorted by id, whose ids are greater than id. If n is less than 1, it
 // returns all of them.
 func (t *table[T]) after(account, id string, n int) []*T {
-	most := t.byAccount.count(account)
+	limit := t.byAccount.count(account)
 	if n > 0 {
-		most = min(most, n)
+		limit = min(limit, n)
 	}
-	all := make([]*T, 0, most)
-	if most == 0 {
+	all := make([]*T, 0, limit)
+	if limit == 0 {
 		return all
 	}
 	for id := range t.byAccount[account].Ascend(btreemap.GT(id), btreemap.Max[string]()) {
-		if all = append(all, t.get(id)); len(all) == most {
+		if all = append(all, t.get(id)); len(all) == limit {
 			break
 		}
 	}

@@ -94,8 +94,8 @@ func peek[T any](tx *Tx, t *table[T], id string) *T {
 	return t.get(id)
 }
 
-// need returns a record, or nil if there is none. The commit fails if the record is deleted meanwhile.
-func need[T any](tx *Tx, t *table[T], id string) *T {
+// require returns a record, or nil if there is none. The commit fails if the record is deleted meanwhile.
+func require[T any](tx *Tx, t *table[T], id string) *T {
 	v := peek(tx, t, id)
 	if v == nil {
 		return nil
@@ -159,7 +159,7 @@ func (tx *Tx) counter(name string) *txCounter {
 }
 
 // use adds n to the number of a resource's users. It adds no condition: the caller must have read the resource, or have
-// called need.
+// called require.
 func (tx *Tx) use(id string, n int64) { tx.count(usersOf(id), n) }
 
 // unused makes the commit fail if a resource has users, and deletes its counter. It is for resources that are being
@@ -224,15 +224,15 @@ const (
 // quota counts one more resource of an owner. It returns an error if the owner has as many as it may have. have is the
 // number in memory, which is enough for a good error message; the counter makes the commit fail if concurrent requests
 // exceed the quota.
-func (tx *Tx) quota(owner, what string, have, most int, r errs.Reason, msg string) error {
+func (tx *Tx) quota(owner, what string, have, limit int, r errs.Reason, msg string) error {
 	name := quotaOf(owner, what)
 	if c := tx.counters[name]; c != nil {
 		have += int(c.delta)
 	}
-	if have >= most {
+	if have >= limit {
 		return exceeded(r, "%s", msg).On(owner)
 	}
 	tx.count(name, 1)
-	tx.limit(name, most)
+	tx.limit(name, limit)
 	return nil
 }

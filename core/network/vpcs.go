@@ -91,14 +91,14 @@ func (s *Service) CreateVPC(ctx context.Context, account string, spec VPCSpec) (
 
 // ownVPC returns a VPC of the account. The commit fails if the VPC changes meanwhile.
 func (tx *Tx) ownVPC(id string) (*VPC, error) {
-	return own(tx, tx.state().vpcs, id, read[VPC])
+	return getOwned(tx, tx.state().vpcs, id, read[VPC])
 }
 
 // inVPC returns a VPC of the account. The commit fails if the VPC is deleted meanwhile.
-func (tx *Tx) inVPC(id string) (*VPC, error) { return own(tx, tx.state().vpcs, id, need) }
+func (tx *Tx) inVPC(id string) (*VPC, error) { return getOwned(tx, tx.state().vpcs, id, require) }
 
-// own returns a record of the account by its id, got by read or need.
-func own[T any](tx *Tx, t *table[T], id string, get func(*Tx, *table[T], string) *T) (*T, error) {
+// getOwned returns a record of the account by its id, got by read or require.
+func getOwned[T any](tx *Tx, t *table[T], id string, get func(*Tx, *table[T], string) *T) (*T, error) {
 	if err := checkID(t.kind, id); err != nil {
 		return nil, err
 	}
@@ -129,9 +129,9 @@ func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 		if g := read(tx, st.groups, vpc.DefaultGroup); g != nil {
 			tx.dropGroup(g)
 		}
-		for _, made := range []string{vpc.MainTable, vpc.DefaultACL, vpc.DefaultGroup} {
-			tx.forget(usersOf(made))
-			tx.untag(made)
+		for _, createdID := range []string{vpc.MainTable, vpc.DefaultACL, vpc.DefaultGroup} {
+			tx.forget(usersOf(createdID))
+			tx.untag(createdID)
 		}
 		for _, what := range []string{quotaSubnets, quotaGroups, quotaTables, quotaACLs} {
 			tx.forget(quotaOf(id, what))

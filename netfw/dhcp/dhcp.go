@@ -78,7 +78,7 @@ func Serve(conn net.PacketConn, lookup Lookup, log *slog.Logger) error {
 		if !ok {
 			continue
 		}
-		reply, to := Answer(buf[:n], lease)
+		reply, to := Respond(buf[:n], lease)
 		if reply == nil {
 			continue
 		}
@@ -89,8 +89,8 @@ func Serve(conn net.PacketConn, lookup Lookup, log *slog.Logger) error {
 	}
 }
 
-// answersPerSecond is how many messages of one guest are processed per second. A guest normally sends two per hour.
-const answersPerSecond = 20
+// responsesPerSecond is how many messages of one guest are processed per second. A guest normally sends two per hour.
+const responsesPerSecond = 20
 
 // limiter counts the messages of each interface in the current second, so that a guest that sends many does not delay the
 // others.
@@ -104,14 +104,14 @@ func (l *limiter) allow(index int, now time.Time) bool {
 		l.second, l.seen = s, map[int]int{}
 	}
 	l.seen[index]++
-	return l.seen[index] <= answersPerSecond
+	return l.seen[index] <= responsesPerSecond
 }
 
 var broadcast = netip.AddrFrom4([4]byte{255, 255, 255, 255})
 
-// Answer returns the reply to a message from the guest with the given lease, and the address to send it to. It returns nil
+// Respond returns the reply to a message from the guest with the given lease, and the address to send it to. It returns nil
 // if there is no reply.
-func Answer(b []byte, lease Lease) (*dhcpv4.DHCPv4, netip.Addr) {
+func Respond(b []byte, lease Lease) (*dhcpv4.DHCPv4, netip.Addr) {
 	m, err := dhcpv4.FromBytes(b)
 	if err != nil || m.OpCode != dhcpv4.OpcodeBootRequest || !m.GatewayIPAddr.IsUnspecified() || m.ClientHWAddr.String() != lease.MAC.String() {
 		return nil, netip.Addr{}

@@ -25,7 +25,7 @@ func message(t *testing.T, kind dhcpv4.MessageType, with ...dhcpv4.Modifier) []b
 	return m.ToBytes()
 }
 
-func TestAnswers(t *testing.T) {
+func TestResponsesMatchRequests(t *testing.T) {
 	ask := func(ip string) dhcpv4.Modifier {
 		return dhcpv4.WithOption(dhcpv4.OptRequestedIPAddress(net.ParseIP(ip)))
 	}
@@ -53,7 +53,7 @@ func TestAnswers(t *testing.T) {
 		{"nothing", nil, 0, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			r, to := Answer(test.msg, lease())
+			r, to := Respond(test.msg, lease())
 			if (r != nil) != (test.to != "") {
 				t.Fatalf("answer is %v", r)
 			}
@@ -81,7 +81,7 @@ func FuzzAnswer(f *testing.F) {
 	f.Add(m.ToBytes())
 	f.Add([]byte{1, 1, 6, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
-		r, to := Answer(b, lease())
+		r, to := Respond(b, lease())
 		if r == nil {
 			return
 		}

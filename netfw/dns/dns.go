@@ -136,18 +136,18 @@ func (s *Server) Close() {
 }
 
 func (s *Server) serve(w dns.ResponseWriter, q *dns.Msg) {
-	m := s.Answer(q)
+	m := s.Respond(q)
 	if m == nil {
 		m = s.ask(q, w)
 	}
 	if w.LocalAddr().Network() == "udp" {
-		m.Truncate(room(q))
+		m.Truncate(maxResponseSize(q))
 	}
 	_ = w.WriteMsg(m)
 }
 
-// room returns the maximum size of a UDP response to q.
-func room(q *dns.Msg) int {
+// maxResponseSize returns the maximum size of a UDP response to q.
+func maxResponseSize(q *dns.Msg) int {
 	size := dns.MinMsgSize
 	if o := q.IsEdns0(); o != nil {
 		size = min(max(int(o.UDPSize()), size), maxUDPSize)
@@ -155,8 +155,8 @@ func room(q *dns.Msg) int {
 	return size
 }
 
-// Answer returns the response to a question about the zone, or nil if the question must be forwarded.
-func (s *Server) Answer(q *dns.Msg) *dns.Msg {
+// Respond returns the response to a question about the zone, or nil if the question must be forwarded.
+func (s *Server) Respond(q *dns.Msg) *dns.Msg {
 	m := new(dns.Msg)
 	if q.Opcode != dns.OpcodeQuery || len(q.Question) != 1 {
 		return m.SetRcode(q, dns.RcodeNotImplemented)
@@ -247,7 +247,7 @@ func (s *Server) ask(q *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 	client := &dns.Client{Net: w.LocalAddr().Network(), Timeout: patience, UDPSize: maxUDPSize}
 	for _, to := range s.upstream() {
 		m, _, err := client.ExchangeContext(s.done, q, to)
-		if err == nil && answers(m, q) {
+		if err == nil && isResponseTo(m, q) {
 			m.Id = q.Id
 			return m
 		}
@@ -255,8 +255,8 @@ func (s *Server) ask(q *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 	return fail(dns.RcodeServerFailure)
 }
 
-// answers reports whether m is a response to q that can be sent to the guest.
-func answers(m, q *dns.Msg) bool {
+// isResponseTo reports whether m is a response to q that can be sent to the guest.
+func isResponseTo(m, q *dns.Msg) bool {
 	if !m.Response || len(m.Question) != 1 {
 		return false
 	}

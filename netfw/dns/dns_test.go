@@ -69,7 +69,7 @@ func samePort(t *testing.T) (net.PacketConn, net.Listener) {
 	}
 }
 
-func TestQuestions(t *testing.T) {
+func TestQueriesAreResolved(t *testing.T) {
 	addr := start(t)
 	for _, test := range []struct {
 		name  string
@@ -120,7 +120,7 @@ func TestQuestions(t *testing.T) {
 }
 
 // What a resolver says that was not asked, or not by it, is no answer.
-func TestAnswersToOtherQuestions(t *testing.T) {
+func TestUnrelatedUpstreamResponsesAreIgnored(t *testing.T) {
 	q := new(dns.Msg).SetQuestion("elsewhere.example.", dns.TypeA)
 	for name, change := range map[string]func(*dns.Msg){
 		"a question":     func(m *dns.Msg) { m.Response = false },
@@ -133,13 +133,13 @@ func TestAnswersToOtherQuestions(t *testing.T) {
 	} {
 		m := new(dns.Msg).SetReply(q)
 		change(m)
-		if answers(m, q) != (name == "the right ones") {
-			t.Errorf("%s: taken for an answer: %v", name, answers(m, q))
+		if isResponseTo(m, q) != (name == "the right ones") {
+			t.Errorf("%s: taken for an answer: %v", name, isResponseTo(m, q))
 		}
 	}
 }
 
-func TestQuestionsThatAreNone(t *testing.T) {
+func TestMalformedQueriesAreRejected(t *testing.T) {
 	s := &Server{zone: zone}
 	for name, q := range map[string]*dns.Msg{
 		"no question":   {},
@@ -147,7 +147,7 @@ func TestQuestionsThatAreNone(t *testing.T) {
 		"an update":     {MsgHdr: dns.MsgHdr{Opcode: dns.OpcodeUpdate}, Question: []dns.Question{{Name: "a.", Qtype: 1, Qclass: 1}}},
 		"another class": {Question: []dns.Question{{Name: "version.bind.", Qtype: dns.TypeTXT, Qclass: dns.ClassCHAOS}}},
 	} {
-		if m := s.Answer(q); m == nil || m.Rcode == dns.RcodeSuccess {
+		if m := s.Respond(q); m == nil || m.Rcode == dns.RcodeSuccess {
 			t.Errorf("%s: %v", name, m)
 		}
 	}
@@ -167,7 +167,7 @@ func FuzzAnswer(f *testing.F) {
 		if q.Unpack(b) != nil {
 			return
 		}
-		m := s.Answer(q)
+		m := s.Respond(q)
 		if m == nil {
 			return // asked of others
 		}
@@ -183,13 +183,13 @@ func sent(t *testing.T, m, q *dns.Msg) {
 	if _, err := q.Pack(); err != nil {
 		return // the question itself cannot be written again
 	}
-	m.Truncate(room(q))
+	m.Truncate(maxResponseSize(q))
 	out, err := m.Pack()
 	if err != nil {
 		t.Fatalf("the answer to %v cannot be sent: %v", q, err)
 	}
-	if len(out) > room(q) {
-		t.Errorf("the answer to %v has %d bytes, not %d", q, len(out), room(q))
+	if len(out) > maxResponseSize(q) {
+		t.Errorf("the answer to %v has %d bytes, not %d", q, len(out), maxResponseSize(q))
 	}
 }
 
@@ -211,7 +211,7 @@ func FuzzUpstream(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		for _, q := range []*dns.Msg{ask, big} {
 			m := new(dns.Msg)
-			if m.Unpack(b) == nil && answers(m, q) {
+			if m.Unpack(b) == nil && isResponseTo(m, q) {
 				sent(t, m, q)
 			}
 		}

@@ -246,7 +246,7 @@ func TestTree(t *testing.T) {
 	}
 }
 
-func TestNobodysAddress(t *testing.T) {
+func TestUnknownSourceAddressIsRefused(t *testing.T) {
 	at := start(t, nil, nil)
 	if r := do(t, "GET", at+"/latest/meta-data/"); r.status != 404 {
 		t.Errorf("no instance: %d", r.status)
@@ -254,7 +254,7 @@ func TestNobodysAddress(t *testing.T) {
 }
 
 // A guest that closes its half of the connection after its request waits for the answer: nc does, when its input ends.
-func TestHalfClosed(t *testing.T) {
+func TestHalfClosedConnectionGetsItsResponse(t *testing.T) {
 	at := startWith(t, instance(), nil, func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():

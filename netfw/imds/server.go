@@ -150,7 +150,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case r.Method == http.MethodOptions:
 		w.Header().Set("Allow", allowed(isToken))
-		answer(w, "text/plain", nil)
+		respond(w, "text/plain", nil)
 	case r.Method == http.MethodPut && isToken:
 		s.token(w, r, inst)
 	case (r.Method == http.MethodGet || r.Method == http.MethodHead) && !isToken:
@@ -192,7 +192,7 @@ func (s *Server) token(w http.ResponseWriter, r *http.Request, inst *Instance) {
 		return
 	}
 	w.Header().Set(ttlHeader, strconv.Itoa(ttl))
-	answer(w, "text/plain", []byte(newToken(s.cfg.TokenKey, inst.ID, time.Now().Add(time.Duration(ttl)*time.Second))))
+	respond(w, "text/plain", []byte(newToken(s.cfg.TokenKey, inst.ID, time.Now().Add(time.Duration(ttl)*time.Second))))
 }
 
 func (s *Server) get(w http.ResponseWriter, r *http.Request, inst *Instance, steps []string) {
@@ -208,7 +208,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, inst *Instance, ste
 		w.Header().Set(ttlHeader, strconv.Itoa(int(end.Sub(now)/time.Second)))
 	}
 	if len(steps) == 0 {
-		answer(w, "text/plain", []byte(strings.Join(versions(), "\n")))
+		respond(w, "text/plain", []byte(strings.Join(versions(), "\n")))
 		return
 	}
 	if !isVersion(steps[0]) {
@@ -228,7 +228,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, inst *Instance, ste
 		if path == "user-data" {
 			kind = "application/octet-stream"
 		}
-		answer(w, kind, b)
+		respond(w, kind, b)
 		return
 	}
 	names := t.list(path)
@@ -247,11 +247,11 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, inst *Instance, ste
 			names[i] = strings.TrimSuffix(names[i], "/")
 		}
 	}
-	answer(w, "text/plain", []byte(strings.Join(names, "\n")))
+	respond(w, "text/plain", []byte(strings.Join(names, "\n")))
 }
 
-// answer writes a response; net/http leaves out the body for HEAD requests. Range requests are not supported.
-func answer(w http.ResponseWriter, kind string, body []byte) {
+// respond writes a response; net/http leaves out the body for HEAD requests. Range requests are not supported.
+func respond(w http.ResponseWriter, kind string, body []byte) {
 	w.Header().Set("Content-Type", kind)
 	w.Header().Set("Accept-Ranges", "none")
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))

@@ -22,29 +22,29 @@ const (
 	announceInterval = 250 * time.Millisecond
 )
 
-// Silent reports whether an address may have moved away. claimed is when another machine last announced it, or zero if none
+// MovedFunc reports whether an address may have moved away. claimed is when another machine last announced it, or zero if none
 // has since this one did.
-type Silent func(addr netip.Addr, claimed time.Time) bool
+type MovedFunc func(addr netip.Addr, claimed time.Time) bool
 
 // Announcer draws the packets for some addresses to this host, by ARP (RFC 826, RFC 5227). The process answers, not the
 // kernel, so that a host whose server is dead does not claim addresses that have moved. It is safe for concurrent use.
 type Announcer struct {
-	fallback int // index of the link for addresses that are in no subnet of the host
-	silent   Silent
-	done     context.Context
-	stop     context.CancelFunc
-	work     sync.WaitGroup
+	fallback     int // index of the link for addresses that are in no subnet of the host
+	mayHaveMoved MovedFunc
+	done         context.Context
+	stop         context.CancelFunc
+	work         sync.WaitGroup
 
 	mu      sync.Mutex
 	clients map[int]*arp.Client        // by link index
 	held    map[netip.Addr]*arp.Client // nil for an address on a link without ARP
-	claimed map[netip.Addr]time.Time   // of held addresses; see Silent
+	claimed map[netip.Addr]time.Time   // of held addresses; see MovedFunc
 }
 
 // NewAnnouncer returns an Announcer without addresses. It announces each on the link whose subnet contains it, or else on
 // the link with the index fallback. It does not answer for an address while silent says so. The caller closes it.
-func NewAnnouncer(ctx context.Context, fallback int, silent Silent) *Announcer {
-	a := &Announcer{fallback: fallback, silent: silent, clients: map[int]*arp.Client{}, held: map[netip.Addr]*arp.Client{},
+func NewAnnouncer(ctx context.Context, fallback int, mayHaveMoved MovedFunc) *Announcer {
+	a := &Announcer{fallback: fallback, mayHaveMoved: mayHaveMoved, clients: map[int]*arp.Client{}, held: map[netip.Addr]*arp.Client{},
 		claimed: map[netip.Addr]time.Time{}}
 	a.done, a.stop = context.WithCancel(context.WithoutCancel(ctx))
 	return a
@@ -101,7 +101,7 @@ func (a *Announcer) client(index int) (*arp.Client, error) {
 		return nil, fmt.Errorf("ARP socket on %s, which needs CAP_NET_RAW: %w", l.Name, err)
 	}
 	a.clients[index] = c
-	a.work.Go(func() { a.answer(c) })
+	a.work.Go(func() { a.serve(c) })
 	return c, nil
 }
 
@@ -113,26 +113,26 @@ func (a *Announcer) claim(addr netip.Addr) *arp.Client {
 	return a.held[addr]
 }
 
-// hear notes the announcement of a held address by another machine, and reports whether a message asks for one.
-func (a *Announcer) hear(c *arp.Client, p *arp.Packet) (asks bool, claimed time.Time) {
+// observe notes the announcement of a held address by another machine, and reports whether a message asks for one.
+func (a *Announcer) observe(c *arp.Client, p *arp.Packet) (isRequest bool, claimed time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if p.Operation != arp.OperationRequest || a.held[p.TargetIP] != c {
 		return false, claimed
 	}
-	if asks = p.SenderIP != p.TargetIP; !asks && !bytes.Equal(p.SenderHardwareAddr, c.HardwareAddr()) {
+	if isRequest = p.SenderIP != p.TargetIP; !isRequest && !bytes.Equal(p.SenderHardwareAddr, c.HardwareAddr()) {
 		a.claimed[p.TargetIP] = time.Now()
 	}
-	return asks, a.claimed[p.TargetIP]
+	return isRequest, a.claimed[p.TargetIP]
 }
 
-func (a *Announcer) answer(c *arp.Client) {
+func (a *Announcer) serve(c *arp.Client) {
 	for a.done.Err() == nil {
 		p, _, err := c.Read()
 		if err != nil { // a malformed message, or a link that went down. The next read waits again.
 			continue
 		}
-		if asks, claimed := a.hear(c, p); asks && !a.silent(p.TargetIP, claimed) {
+		if isRequest, claimed := a.observe(c, p); isRequest && !a.mayHaveMoved(p.TargetIP, claimed) {
 			_ = c.Reply(p, c.HardwareAddr(), p.TargetIP) // the sender asks again
 		}
 	}

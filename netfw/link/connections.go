@@ -14,14 +14,14 @@ import (
 
 // More constants of the kernel's conntrack interface.
 const (
-	ctNew        = 0
-	ctaNATSrc    = 6
-	ctaNATDst    = 13
-	ctaNATMinIP  = 1
-	ctaNATProto  = 3
-	ctaNATPort   = 1    // CTA_PROTONAT_PORT_MIN
-	ctAnswered   = 0x0e // IPS_SEEN_REPLY, IPS_ASSURED, IPS_CONFIRMED
-	tcpBeLiberal = 0x08 // sequence numbers are not checked; the kernel does not tell those that it has seen
+	ctNew         = 0
+	ctaNATSrc     = 6
+	ctaNATDst     = 13
+	ctaNATMinIP   = 1
+	ctaNATProto   = 3
+	ctaNATPort    = 1    // CTA_PROTONAT_PORT_MIN
+	ctEstablished = 0x0e // IPS_SEEN_REPLY, IPS_ASSURED, IPS_CONFIRMED
+	tcpBeLiberal  = 0x08 // sequence numbers are not checked; the kernel does not tell those that it has seen
 )
 
 // Connection is a tracked TCP or UDP connection, with what another host needs to continue it.
@@ -95,7 +95,7 @@ func (c Connection) encode() ([]byte, error) {
 		ae.Nested(ctaNATSrc, encodeNAT(c.ReplyDst))
 	}
 	ae.Uint32(nl.CTA_TIMEOUT, c.Timeout)
-	ae.Uint32(nl.CTA_STATUS, ctAnswered)
+	ae.Uint32(nl.CTA_STATUS, ctEstablished)
 	if c.Protocol == unix.IPPROTO_TCP {
 		ae.Nested(nl.CTA_PROTOINFO, func(ae *netlink.AttributeEncoder) error {
 			ae.Nested(nl.CTA_PROTOINFO_TCP, func(ae *netlink.AttributeEncoder) error {

@@ -187,7 +187,7 @@ func RemoveNamespace(name string) error {
 	}
 	err := os.Remove(path(name))
 	if errors.Is(err, unix.EBUSY) {
-		if out, lost := hidden(); lost == nil && out[name] {
+		if out, listErr := hidden(); listErr == nil && out[name] {
 			return nil
 		}
 	}

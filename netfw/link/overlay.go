@@ -164,7 +164,7 @@ func (o *Overlay) Route(want map[netip.Addr]netip.Addr) error {
 	unused := func(a netip.Addr) bool { return !want[a].IsValid() }
 	return errors.Join(
 		prune(o.routes, unused, func(a netip.Addr) error { return o.handle.RouteDel(o.route(a)) }),
-		prune(o.neighbours, unused, func(a netip.Addr) error { return o.handle.NeighDel(o.neighbour(a, o.neighbours[a])) }),
+		prune(o.neighbours, unused, func(a netip.Addr) error { return o.handle.NeighDel(o.neighbor(a, o.neighbours[a])) }),
 		prune(o.hosts, func(h netip.Addr) bool { return !used[h] }, func(h netip.Addr) error { return o.handle.NeighDel(o.forwarding(h)) }))
 }
 
@@ -176,7 +176,7 @@ func (o *Overlay) add(a, host netip.Addr) error {
 		o.hosts[host] = true
 	}
 	if o.neighbours[a] != host {
-		if err := o.handle.NeighSet(o.neighbour(a, host)); err != nil {
+		if err := o.handle.NeighSet(o.neighbor(a, host)); err != nil {
 			return err
 		}
 		o.neighbours[a] = host
@@ -209,12 +209,12 @@ func (o *Overlay) route(a netip.Addr) *netlink.Route {
 	return &netlink.Route{LinkIndex: o.index, Dst: bits(a), Src: ip(o.source), Protocol: protocol, Scope: scopeOf(a), Priority: overlayMetric}
 }
 
-func (o *Overlay) neighbour(a, host netip.Addr) *netlink.Neigh {
+func (o *Overlay) neighbor(a, host netip.Addr) *netlink.Neigh {
 	return &netlink.Neigh{LinkIndex: o.index, State: netlink.NUD_PERMANENT, IP: ip(a), HardwareAddr: HostMAC(host)}
 }
 
 func (o *Overlay) forwarding(host netip.Addr) *netlink.Neigh {
-	e := o.neighbour(host, host)
+	e := o.neighbor(host, host)
 	e.Family, e.Flags = unix.AF_BRIDGE, netlink.NTF_SELF
 	return e
 }

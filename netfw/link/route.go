@@ -18,15 +18,15 @@ func ensureRoutes(h *netlink.Handle, index int, want []netlink.Route) error {
 	if err != nil {
 		return err
 	}
-	there := map[string]bool{}
+	existing := map[string]bool{}
 	for _, r := range have {
-		there[routeKey(r)] = true
+		existing[routeKey(r)] = true
 	}
 	wanted := map[string]bool{}
 	var errs []error // a route that cannot be added must not keep others from being removed
 	for _, r := range want {
 		wanted[routeKey(r)] = true
-		if there[routeKey(r)] {
+		if existing[routeKey(r)] {
 			continue
 		}
 		if err := h.RouteReplace(&r); err != nil {
@@ -131,10 +131,10 @@ func (n *Namespace) EnsureBlackholes(blocks []netip.Prefix) error {
 	if err != nil {
 		return err
 	}
-	there := map[string]bool{}
+	existing := map[string]bool{}
 	for _, r := range have {
 		if r.Dst != nil {
-			there[r.Dst.String()] = true
+			existing[r.Dst.String()] = true
 		}
 	}
 	want := map[string]bool{}
@@ -142,7 +142,7 @@ func (n *Namespace) EnsureBlackholes(blocks []netip.Prefix) error {
 		dst := bits(b.Masked().Addr())
 		dst.Mask = prefixMask(b.Bits(), b.Addr().BitLen())
 		want[dst.String()] = true
-		if there[dst.String()] {
+		if existing[dst.String()] {
 			continue
 		}
 		r := &netlink.Route{Dst: dst, Type: unix.RTN_BLACKHOLE, Protocol: protocol}

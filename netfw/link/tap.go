@@ -146,7 +146,7 @@ func (n *Namespace) EnsureTap(l netlink.Link, guest net.HardwareAddr, hosts []Ho
 	if err := ensure(l, linkLocalRouter); err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
-	if err := n.ensureNeighbours(l, guest, hosts); err != nil {
+	if err := n.ensureNeighbors(l, guest, hosts); err != nil {
 		return fmt.Errorf("neighbours of %s: %w", name, err)
 	}
 	if err := n.ensureHostRoutes(l, hosts); err != nil {
@@ -167,7 +167,7 @@ func fromIP(b net.IP) netip.Addr {
 	return a.Unmap()
 }
 
-func (n *Namespace) ensureNeighbours(l netlink.Link, guest net.HardwareAddr, hosts []Host) error {
+func (n *Namespace) ensureNeighbors(l netlink.Link, guest net.HardwareAddr, hosts []Host) error {
 	index := l.Attrs().Index
 	have, err := n.Handle.NeighList(index, netlink.FAMILY_ALL)
 	if err != nil {

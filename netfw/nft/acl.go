@@ -102,7 +102,7 @@ func compileACLs(subnets []Subnet) (u desiredObjects) {
 
 func compileRoutes(routes []Route) (rules []rule) {
 	for _, r := range routes {
-		text, verdict := "route ", one(back())
+		text, verdict := "route ", one(returnVerdict())
 		if r.Drop {
 			text, verdict = "blackhole ", match{&expr.Counter{}, drop()}
 		}
@@ -113,12 +113,12 @@ func compileRoutes(routes []Route) (rules []rule) {
 
 func compileEntries(own []netip.Prefix, entries []ACLEntry, ingress bool) (rules []rule) {
 	for _, p := range own {
-		rules = append(rules, rule{text: "within " + p.String(), exprs: append(within(p, ingress), back())})
+		rules = append(rules, rule{text: "within " + p.String(), exprs: append(within(p, ingress), returnVerdict())})
 	}
 	for _, e := range entries {
 		text, verdict := "deny", match{&expr.Counter{}, drop()}
 		if e.Allow {
-			text, verdict = "allow", one(back())
+			text, verdict = "allow", one(returnVerdict())
 		}
 		s := services([]Rule{e.Rule})[0]
 		r := rule{text: fmt.Sprintf("%s %s, peer %s", text, s.text, e.CIDR), exprs: within(e.CIDR, ingress)}

@@ -16,11 +16,11 @@ import (
 	"github.com/mdlayher/netlink"
 )
 
-// errNoAnswer means that the kernel did not answer in time. It may have committed the transaction.
-var errNoAnswer = errors.New("no answer from the kernel")
+// errNoResponse means that the kernel did not answer in time. It may have committed the transaction.
+var errNoResponse = errors.New("no answer from the kernel")
 
-// patience is the timeout of a transaction. Thousands of chains take some seconds on a busy machine.
-const patience = time.Minute
+// transactionTimeout is the timeout of a transaction. Thousands of chains take some seconds on a busy machine.
+const transactionTimeout = time.Minute
 
 // batch is one transaction. It holds the difference between the state in the kernel and the desired state.
 type batch struct {
@@ -185,7 +185,7 @@ func (b *batch) send(t *Table) error {
 	if err := conn.Flush(); err != nil {
 		t.closeConn()
 		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return fmt.Errorf("%w: %w", errNoAnswer, err)
+			return fmt.Errorf("%w: %w", errNoResponse, err)
 		}
 		return err
 	}
@@ -217,7 +217,7 @@ func eachSlice(o object, elements map[string]string, f func([]nftables.SetElemen
 
 // kindOf returns the name of a set without the number at its end, if it has one.
 func kindOf(set string) string {
-	for _, kind := range []string{belongs, outgoing, incoming} {
+	for _, kind := range []string{groupsOf, outgoing, incoming} {
 		if strings.HasPrefix(set, kind) {
 			return kind
 		}
@@ -233,7 +233,7 @@ func shape(o object) *nftables.Set {
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeMark, nftables.TypeVerdict
 	case aclOut, aclIn:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeVerdict
-	case belongs:
+	case groupsOf:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIFName, nftables.TypeMark
 	case spoofed, deniedIn, deniedOut:
 		s.KeyType, s.Counter = nftables.TypeIFName, true
@@ -248,7 +248,7 @@ func shape(o object) *nftables.Set {
 		if o.family == arp {
 			s.KeyType = concat(nftables.TypeIFName, nftables.TypeEtherAddr, nftables.TypeEtherAddr, nftables.TypeIPAddr)
 		}
-	case public, leaving:
+	case public, sourceNAT:
 		s.IsMap, s.KeyType, s.DataType = true, nftables.TypeIPAddr, nftables.TypeIPAddr
 	default:
 		s.KeyType = addrType(!strings.HasPrefix(o.name, "m6_"))
@@ -277,7 +277,7 @@ func (t *Table) dial() (*nftables.Conn, error) {
 			return nil, err
 		}
 	}
-	return t.mu.conn, t.mu.socket.SetDeadline(time.Now().Add(patience))
+	return t.mu.conn, t.mu.socket.SetDeadline(time.Now().Add(transactionTimeout))
 }
 
 // growBuffers enlarges the buffers of a socket for the answers to thousands of messages.

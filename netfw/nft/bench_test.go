@@ -40,8 +40,8 @@ func addr(k int) netip.Addr {
 	return netip.AddrFrom4(b)
 }
 
-// crowd is a firewall of many taps: each has a group of its own with ten rules, and all are in one.
-func crowd(taps int) Firewall {
+// firewallWithTaps is a firewall of many taps: each has a group of its own with ten rules, and all are in one.
+func firewallWithTaps(taps int) Firewall {
 	f := Firewall{Uplink: true, Metadata: true, Groups: []Group{{ID: "sg-all", Ingress: tenRules(0), Egress: []Rule{{Protocol: Any, CIDR: netip.MustParsePrefix("0.0.0.0/0")}}}}}
 	for k := range taps {
 		id := fmt.Sprintf("sg-%d", k)
@@ -55,7 +55,7 @@ func crowd(taps int) Firewall {
 func BenchmarkFirewall(b *testing.B) {
 	for _, taps := range []int{2, 2000, 5000} {
 		b.Run(fmt.Sprintf("load/taps=%d", taps), func(b *testing.B) {
-			f := crowd(taps)
+			f := firewallWithTaps(taps)
 			for b.Loop() {
 				b.StopTimer()
 				ns := namespace(b)
@@ -72,7 +72,7 @@ func BenchmarkFirewall(b *testing.B) {
 			}
 		})
 		loaded := func(b *testing.B) (*Table, Firewall) {
-			f := crowd(taps)
+			f := firewallWithTaps(taps)
 			t := New("bench", namespace(b).FD())
 			if err := t.Apply(f); err != nil {
 				b.Fatal(err)

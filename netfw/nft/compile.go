@@ -68,7 +68,7 @@ const (
 	macAddresses = "cards"      // valid combinations of interface and MAC
 	anySource    = "any_source" // the same, only for taps with AnySource
 	public       = "public"     // public address -> private address
-	leaving      = "leaving"    // private address -> source address outside
+	sourceNAT    = "leaving"    // private address -> source address outside
 	resolvers    = "resolvers"  // addresses of the DNS resolver
 	// Sets of interfaces whose elements count dropped packets.
 	spoofed   = "spoofed"
@@ -77,26 +77,26 @@ const (
 	// Prefixes of the names of maps. There is one map of each kind for the first group of a tap, one for the second, and
 	// so on. The groups of a tap are elements of maps, so they can change without the kernel checking any chain again. The
 	// maps from group numbers to chains are small, because all members of a group share an element.
-	belongs  = "groups_"   // interface -> number of its group
+	groupsOf = "groups_"   // interface -> number of its group
 	outgoing = "outgoing_" // group number -> chain for packets that its members send
 	incoming = "incoming_" // group number -> chain for packets that its members receive
 )
 
-func sets(places int) []object {
+func sets(slots int) []object {
 	all := []object{{arp, bound}, {inet, bound}, {inet, bound6}, {inet, macAddresses}, {inet, anySource}, {inet, public},
-		{inet, leaving}, {inet, resolvers}, {arp, spoofed}, {inet, spoofed}, {inet, deniedIn}, {inet, deniedOut},
+		{inet, sourceNAT}, {inet, resolvers}, {arp, spoofed}, {inet, spoofed}, {inet, deniedIn}, {inet, deniedOut},
 		{inet, aclOut}, {inet, aclIn}}
-	for k := range places {
-		all = append(all, object{inet, place(belongs, k)}, object{inet, place(outgoing, k)}, object{inet, place(incoming, k)})
+	for k := range slots {
+		all = append(all, object{inet, slotMap(groupsOf, k)}, object{inet, slotMap(outgoing, k)}, object{inet, slotMap(incoming, k)})
 	}
 	return all
 }
 
-// place returns the name of the map for the k-th group of a tap, counted from 0.
-func place(kind string, k int) string { return kind + strconv.Itoa(k+1) }
+// slotMap returns the name of the map for the k-th group of a tap, counted from 0.
+func slotMap(kind string, k int) string { return kind + strconv.Itoa(k+1) }
 
-// places returns the largest number of groups that a tap has.
-func places(taps []Tap) int {
+// slots returns the largest number of groups that a tap has.
+func slots(taps []Tap) int {
 	n := 1
 	for k := range taps {
 		n = max(n, len(taps[k].Groups))
@@ -104,23 +104,23 @@ func places(taps []Tap) int {
 	return n
 }
 
-// byPlace returns rules that call the chains of an interface's groups, one after the other. The group number is stored in
+// bySlot returns rules that call the chains of an interface's groups, one after the other. The group number is stored in
 // the packet's mark on the way from one map to the other. A shorter form exists, but it can crash the tool nft.
-func byPlace(key expr.MetaKey, chains string, places int) []rule {
-	rules := make([]rule, places)
+func bySlot(key expr.MetaKey, chains string, slots int) []rule {
+	rules := make([]rule, slots)
 	for k := range rules {
-		rules[k] = rule{text: "by group in @" + place(belongs, k) + " and @" + place(chains, k),
-			exprs: match{loadMeta(key), mapped(place(belongs, k)), storeMark(), loadMeta(expr.MetaKeyMARK), verdictOf(place(chains, k))}}
+		rules[k] = rule{text: "by group in @" + slotMap(groupsOf, k) + " and @" + slotMap(chains, k),
+			exprs: match{loadMeta(key), mapped(slotMap(groupsOf, k)), storeMark(), loadMeta(expr.MetaKeyMARK), verdictOf(slotMap(chains, k))}}
 	}
 	return rules
 }
 
 // bySender returns rules that return if a group of the sender allows a packet. The group's chain says so by clearing the mark,
 // since an accept would skip the groups of the receiver. No group has the number 0.
-func bySender(places int) []rule {
+func bySender(slots int) []rule {
 	rules := []rule{{text: "not allowed yet", exprs: setMark(1)}}
-	for _, r := range byPlace(expr.MetaKeyIIFNAME, outgoing, places) {
-		rules = append(rules, r, rule{text: "allowed", exprs: match{loadMeta(expr.MetaKeyMARK), equal(native32(0)), back()}})
+	for _, r := range bySlot(expr.MetaKeyIIFNAME, outgoing, slots) {
+		rules = append(rules, r, rule{text: "allowed", exprs: match{loadMeta(expr.MetaKeyMARK), equal(native32(0)), returnVerdict()}})
 	}
 	return rules
 }
@@ -135,10 +135,10 @@ func join(parts ...match) match {
 
 func one(e expr.Any) match { return match{e} }
 
-// hostsOnly returns the addresses at which a host reaches itself or the agents of the cloud that it runs in. Some of these
+// hostOnlyBlocks returns the addresses at which a host reaches itself or the agents of the cloud that it runs in. Some of these
 // agents hand out credentials, so packets to these addresses must not leave a network. IPv6 packets never leave by the
 // uplink.
-func hostsOnly() []netip.Prefix {
+func hostOnlyBlocks() []netip.Prefix {
 	var all []netip.Prefix
 	for _, p := range []string{
 		"127.0.0.0/8", "169.254.0.0/16",
@@ -153,7 +153,7 @@ func hostsOnly() []netip.Prefix {
 
 // compileBase returns the base of the table: everything that does not depend on individual taps and groups. places is the
 // largest number of groups that a tap has.
-func compileBase(f Firewall, places int) desiredObjects {
+func compileBase(f Firewall, slots int) desiredObjects {
 	verdict := func(text string, v expr.Any, m ...match) rule {
 		return rule{text: text, exprs: join(append(m, one(v))...)}
 	}
@@ -164,7 +164,7 @@ func compileBase(f Firewall, places int) desiredObjects {
 	}
 	established := accepts("answers", tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED))
 
-	card := match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6), &expr.Lookup{SourceRegister: reg, SetName: macAddresses}}
+	validMAC := match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6), &expr.Lookup{SourceRegister: reg, SetName: macAddresses}}
 	from := func(set string, v4 bool) match {
 		offset, length := uint32(12), uint32(4)
 		if !v4 {
@@ -178,22 +178,22 @@ func compileBase(f Firewall, places int) desiredObjects {
 		drops("our own broadcast", looped()),
 		accepts("loopback", iif("lo")),
 		accepts("bound IPv6", from(bound6, false)),
-		accepts("DHCP", within(netip.MustParsePrefix("0.0.0.0/32"), true), toPort(UDP, 67), fromPort(68), card),
-		accepts("link-local ICMP", within(netip.MustParsePrefix("fe80::/10"), true), protocol(ICMPv6), card),
-		accepts("unspecified ICMP", within(netip.MustParsePrefix("::/128"), true), protocol(ICMPv6), card),
+		accepts("DHCP", within(netip.MustParsePrefix("0.0.0.0/32"), true), toPort(UDP, 67), fromPort(68), validMAC),
+		accepts("link-local ICMP", within(netip.MustParsePrefix("fe80::/10"), true), protocol(ICMPv6), validMAC),
+		accepts("unspecified ICMP", within(netip.MustParsePrefix("::/128"), true), protocol(ICMPv6), validMAC),
 		accepts("any source", match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6), &expr.Lookup{SourceRegister: reg, SetName: anySource}}),
 	}
 	guardARP := []rule{accepts("bound", match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6),
 		loadTo(regAddr, expr.PayloadBaseNetworkHeader, 8, 6), loadTo(regAddr+2, expr.PayloadBaseNetworkHeader, 14, 4),
 		&expr.Lookup{SourceRegister: reg, SetName: bound}})}
-	out := append(bySender(places), counted(expr.MetaKeyIIFNAME, deniedOut))
+	out := append(bySender(slots), counted(expr.MetaKeyIIFNAME, deniedOut))
 	in := slices.Concat([]rule{established, drops("broken", tracked(expr.CtStateBitINVALID)),
 		verdict("the sender first", &expr.Verdict{Kind: expr.VerdictJump, Chain: "sender"})},
-		byPlace(expr.MetaKeyOIFNAME, incoming, places), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
+		bySlot(expr.MetaKeyOIFNAME, incoming, slots), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
 	local := []rule{accepts("loopback", iif("lo"))}
 	if f.Overlay {
 		// Each host applies the groups of its own guest, and passes nothing on for others.
-		out = append(out, verdict("from another host", back(), iif(Overlay)))
+		out = append(out, verdict("from another host", returnVerdict(), iif(Overlay)))
 		in = append(in, drops("from another host, to no guest", iif(Overlay)), accepts("to another host", oif(Overlay), iifNot(Uplink)))
 		local = append(local, drops("from another host", iif(Overlay)))
 	}
@@ -203,12 +203,12 @@ func compileBase(f Firewall, places int) desiredObjects {
 		for _, p := range f.Blocks { // groups and ACLs would take the sender for a guest
 			out = append(out, drops("from the uplink, with a source in "+p.String(), iif(Uplink), within(p, true)))
 		}
-		out = append(out, verdict("from the uplink", back(), iif(Uplink)))
-		for _, p := range hostsOnly() {
+		out = append(out, verdict("from the uplink", returnVerdict(), iif(Uplink)))
+		for _, p := range hostOnlyBlocks() {
 			in = append(in, drops("to the uplink, but only hosts may ask "+p.String(), oif(Uplink), within(p, false)))
 		}
 		in = append(in, accepts("to the uplink, with an address to leave as",
-			oif(Uplink), iifNot(Uplink), ipv4(), match{loadAddr(true, true), mapped(leaving)}))
+			oif(Uplink), iifNot(Uplink), ipv4(), match{loadAddr(true, true), mapped(sourceNAT)}))
 		local = append(local, drops("from the uplink", iif(Uplink)))
 	}
 	guard = append(guard, counted(expr.MetaKeyIIFNAME, spoofed), drops("all else"))
@@ -238,7 +238,7 @@ func compileBase(f Firewall, places int) desiredObjects {
 		base(inet, "forward", nftables.ChainTypeFilter, nftables.ChainHookForward, 0, nftables.ChainPolicyDrop, in),
 		base(inet, "local", nftables.ChainTypeFilter, nftables.ChainHookInput, 0, nftables.ChainPolicyDrop, local),
 	}}
-	u.sets = sets(places)
+	u.sets = sets(slots)
 	if f.Overlay {
 		u.elements = append(u.elements, element{object{inet, spoofed}, string(ifname(Overlay)), ""})
 	}
@@ -247,7 +247,7 @@ func compileBase(f Firewall, places int) desiredObjects {
 			base(inet, "from_outside", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -100, nftables.ChainPolicyAccept, []rule{
 				{text: "to the private address", exprs: join(iif(Uplink), ipv4(), match{loadAddr(true, false), mapped(public), nat(expr.NATTypeDestNAT)})}}),
 			base(inet, "to_outside", nftables.ChainTypeNAT, nftables.ChainHookPostrouting, 100, nftables.ChainPolicyAccept, []rule{
-				{text: "as the public address", exprs: join(oif(Uplink), ipv4(), match{loadAddr(true, true), mapped(leaving), nat(expr.NATTypeSourceNAT)})}}))
+				{text: "as the public address", exprs: join(oif(Uplink), ipv4(), match{loadAddr(true, true), mapped(sourceNAT), nat(expr.NATTypeSourceNAT)})}}))
 	}
 	for _, a := range f.DNS {
 		if a.Is4() {
@@ -267,9 +267,9 @@ func compileTap(t Tap, n numbers) desiredObjects {
 	}
 	for k, g := range t.Groups {
 		key := n.of(g)
-		put(inet, place(belongs, k), name, key)
-		put(inet, place(outgoing, k), key, "o_"+g)
-		put(inet, place(incoming, k), key, "i_"+g)
+		put(inet, slotMap(groupsOf, k), name, key)
+		put(inet, slotMap(outgoing, k), key, "o_"+g)
+		put(inet, slotMap(incoming, k), key, "i_"+g)
 	}
 	put(inet, macAddresses, name+mac, "")
 	put(inet, spoofed, name, "")
@@ -293,7 +293,7 @@ func compileTap(t Tap, n numbers) desiredObjects {
 			put(inet, public, string(a.Public.AsSlice()), ip)
 		}
 		if a.Source.IsValid() {
-			put(inet, leaving, ip, string(a.Source.AsSlice()))
+			put(inet, sourceNAT, ip, string(a.Source.AsSlice()))
 		}
 		for _, g := range t.Groups {
 			u.elements = append(u.elements, member(g, a.IP))

@@ -145,7 +145,7 @@ func native32(v uint32) []byte { return binary.NativeEndian.AppendUint32(nil, v)
 
 func accept() expr.Any { return &expr.Verdict{Kind: expr.VerdictAccept} }
 
-func back() expr.Any { return &expr.Verdict{Kind: expr.VerdictReturn} }
+func returnVerdict() expr.Any { return &expr.Verdict{Kind: expr.VerdictReturn} }
 
 func drop() expr.Any { return &expr.Verdict{Kind: expr.VerdictDrop} }
 

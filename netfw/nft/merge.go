@@ -70,7 +70,7 @@ type spanSet struct {
 // after it.
 func (s *spanSet) elements() []nftables.SetElement {
 	var out []nftables.SetElement
-	if first := s.spans[0].from; !only(first, 0) {
+	if first := s.spans[0].from; !allBytes(first, 0) {
 		out = append(out, nftables.SetElement{Key: make([]byte, len(first)), IntervalEnd: true})
 	}
 	for _, sp := range s.spans {
@@ -151,7 +151,7 @@ func compileRules(rules []Rule, ingress bool) []rule {
 			byPeer[r.CIDR.Masked()] = append(byPeer[r.CIDR.Masked()], r)
 		}
 	}
-	direction, allow := " to ", append(setMark(0), back()) // see bySender
+	direction, allow := " to ", append(setMark(0), returnVerdict()) // see bySender
 	if ingress {
 		direction, allow = " from ", one(accept())
 	}
@@ -241,7 +241,7 @@ func (r *rule) within(loaded expr.Any, key nftables.SetDatatype, spans []span) {
 	if len(spans) == 1 {
 		s := spans[0]
 		switch {
-		case only(s.from, 0) && only(s.to, 0xff):
+		case allBytes(s.from, 0) && allBytes(s.to, 0xff):
 			return
 		case s.from == s.to:
 			r.match(loaded, equal([]byte(s.from)))
@@ -270,8 +270,8 @@ func (r *rule) service(s service, verdict ...expr.Any) {
 	r.match(verdict...)
 }
 
-// only reports whether all bytes of s are b.
-func only(s string, b byte) bool { return bytes.Count([]byte(s), []byte{b}) == len(s) }
+// allBytes reports whether all bytes of s are b.
+func allBytes(s string, b byte) bool { return bytes.Count([]byte(s), []byte{b}) == len(s) }
 
 // trimZero returns a name without the zero bytes at its end.
 func trimZero(b []byte) []byte {

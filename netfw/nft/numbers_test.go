@@ -24,7 +24,7 @@ func TestNumbersDiffer(t *testing.T) {
 	}
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)
-	f := crowd(2)
+	f := firewallWithTaps(2)
 	for k, id := range same {
 		f.Groups = append(f.Groups, Group{ID: id, Ingress: tenRules(k)})
 		f.Taps[k].Groups = []string{id}
@@ -62,7 +62,7 @@ func TestMembershipTouchesNoRule(t *testing.T) {
 	ns := namespace(t)
 	table := New("test", ns.FD())
 	t.Cleanup(table.Close)
-	f := crowd(4)
+	f := firewallWithTaps(4)
 	mustApply(t, table, f)
 	rules := func() (all []string) {
 		for _, m := range handle.FindAllStringSubmatch(ruleset(t, ns), -1) {
@@ -89,11 +89,11 @@ func TestMembershipTouchesNoRule(t *testing.T) {
 }
 
 // What another version made is replaced by what this one wants.
-func TestOtherFormat(t *testing.T) {
+func TestRulesOfAnotherFormatAreReplaced(t *testing.T) {
 	ns := namespace(t)
 	table := New("test", ns.FD())
 	t.Cleanup(table.Close)
-	f := crowd(5)
+	f := firewallWithTaps(5)
 	mustApply(t, table, f)
 	in := func(args ...string) {
 		t.Helper()

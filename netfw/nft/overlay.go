@@ -31,7 +31,7 @@ func (t *Table) peerChanges(p *plan, want []Peer) {
 	for _, peer := range want {
 		key := "peer " + peer.MAC.String()
 		wanted[key] = true
-		if had, ok := t.mu.peers[key]; ok && had.AnySource == peer.AnySource && slices.Equal(had.Addrs, peer.Addrs) {
+		if previous, ok := t.mu.peers[key]; ok && previous.AnySource == peer.AnySource && slices.Equal(previous.Addrs, peer.Addrs) {
 			continue
 		}
 		peer.Addrs = slices.Clone(peer.Addrs)
@@ -47,17 +47,17 @@ func (t *Table) peerChanges(p *plan, want []Peer) {
 
 // compilePeer returns the elements with which the guard checks a peer's packets as it checks those of a tap.
 func compilePeer(p Peer) desiredObjects {
-	card := string(ifname(Overlay)) + padded(p.MAC)
+	validMAC := string(ifname(Overlay)) + padded(p.MAC)
 	var u desiredObjects
 	if p.AnySource {
-		u.elements = append(u.elements, element{object{inet, anySource}, card, ""})
+		u.elements = append(u.elements, element{object{inet, anySource}, validMAC, ""})
 	}
 	for _, a := range p.Addrs {
 		set := bound
 		if a.Is6() {
 			set = bound6
 		}
-		u.elements = append(u.elements, element{object{inet, set}, card + string(a.AsSlice()), ""})
+		u.elements = append(u.elements, element{object{inet, set}, validMAC + string(a.AsSlice()), ""})
 	}
 	return u
 }

@@ -20,29 +20,29 @@ type Table struct {
 	limit  int // maximum number of units in one transaction
 	mu     struct {
 		sync.Mutex
-		kernel  *kernelState // the content of the table in the kernel; nil if it must be read
-		base    *Firewall
-		places  int // number of groups per tap that the base supports
-		groups  map[string]*seen[Group]
-		taps    map[string]*seen[Tap]
-		peers   map[string]Peer
-		numbers numbers                   // numbers of the groups
-		round   uint64                    // number of the current Apply; units of earlier rounds are no longer wanted
-		clean   bool                      // the last Apply had no error, so all groups of every tap exist
-		units   map[string]desiredObjects // the applied units, by key
-		uses    refCounts                 // number of units that want an object
-		conn    *nftables.Conn
-		socket  *netlink.Conn // the socket of conn
-		lost    int           // number of transactions without an answer
+		kernel        *kernelState // the content of the table in the kernel; nil if it must be read
+		base          *Firewall
+		slots         int // number of groups per tap that the base supports
+		groups        map[string]*applied[Group]
+		taps          map[string]*applied[Tap]
+		peers         map[string]Peer
+		numbers       numbers                   // numbers of the groups
+		round         uint64                    // number of the current Apply; units of earlier rounds are no longer wanted
+		clean         bool                      // the last Apply had no error, so all groups of every tap exist
+		units         map[string]desiredObjects // the applied units, by key
+		uses          refCounts                 // number of units that want an object
+		conn          *nftables.Conn
+		socket        *netlink.Conn // the socket of conn
+		lostResponses int           // number of transactions without an answer
 
 		subnets   []Subnet
 		aclsStale bool // subnets are not those of the last Apply
 	}
 }
 
-// seen is an applied group or tap, and the last round in which it was wanted.
-type seen[T any] struct {
-	is    T
+// applied is an applied group or tap, and the last round in which it was wanted.
+type applied[T any] struct {
+	spec  T
 	round uint64
 }
 
@@ -95,7 +95,7 @@ func (t *Table) ensureLoaded() error {
 		return fmt.Errorf("read the firewall: %w", err)
 	}
 	t.mu.kernel, t.mu.base, t.mu.subnets, t.mu.clean = m, nil, nil, false
-	t.mu.groups, t.mu.taps, t.mu.units = map[string]*seen[Group]{}, map[string]*seen[Tap]{}, map[string]desiredObjects{}
+	t.mu.groups, t.mu.taps, t.mu.units = map[string]*applied[Group]{}, map[string]*applied[Tap]{}, map[string]desiredObjects{}
 	t.mu.uses, t.mu.numbers, t.mu.peers = refCounts{}, m.numbers(), map[string]Peer{}
 	return nil
 }
@@ -123,31 +123,31 @@ type change struct {
 func (t *Table) changes(f Firewall) (*plan, []error) {
 	p := &plan{}
 	t.mu.round++
-	places := places(f.Taps)
+	slots := slots(f.Taps)
 	if b := t.mu.base; b == nil || b.Uplink != f.Uplink || b.Overlay != f.Overlay || b.Metadata != f.Metadata ||
-		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.places != places {
-		u := compileBase(f, places)
+		!slices.Equal(b.DNS, f.DNS) || !slices.Equal(b.Blocks, f.Blocks) || t.mu.slots != slots {
+		u := compileBase(f, slots)
 		base := Firewall{Uplink: f.Uplink, Overlay: f.Overlay, Metadata: f.Metadata, DNS: slices.Clone(f.DNS), Blocks: slices.Clone(f.Blocks)}
-		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.places = &base, places }})
+		p.changes = append(p.changes, change{"base", &u, func() { t.mu.base, t.mu.slots = &base, slots }})
 	}
 	t.aclChanges(p, f.Subnets)
 	errs := t.groupChanges(p, f.Groups)
 	errs = append(errs, t.tapChanges(p, f.Taps)...)
 	t.peerChanges(p, f.Peers)
 	// Delete taps before groups, because their elements refer to the groups' chains.
-	for name, had := range t.mu.taps {
+	for name, previous := range t.mu.taps {
 		if p.keptTaps == len(t.mu.taps) {
 			break
 		}
-		if had.round != t.mu.round {
+		if previous.round != t.mu.round {
 			p.changes = append(p.changes, t.tapRemoval(name))
 		}
 	}
-	for id, had := range t.mu.groups {
+	for id, previous := range t.mu.groups {
 		if p.keptGroups == len(t.mu.groups) {
 			break
 		}
-		if had.round != t.mu.round {
+		if previous.round != t.mu.round {
 			p.changes = append(p.changes, change{"group " + id, nil, func() {
 				delete(t.mu.groups, id)
 				t.mu.numbers.drop(id)
@@ -160,18 +160,18 @@ func (t *Table) changes(f Firewall) (*plan, []error) {
 // groupChanges adds the changed groups to the plan, and marks all groups in want as wanted.
 func (t *Table) groupChanges(p *plan, want []Group) []error {
 	var errs []error
-	var fresh map[string]bool // new groups
+	var added map[string]bool // new groups
 	for k := range want {
 		g := &want[k]
-		had := t.mu.groups[g.ID]
-		if had != nil && had.round == t.mu.round || fresh[g.ID] {
+		previous := t.mu.groups[g.ID]
+		if previous != nil && previous.round == t.mu.round || added[g.ID] {
 			errs = append(errs, fmt.Errorf("%w: group %s comes twice", ErrInvalid, g.ID))
 			continue
 		}
-		if had != nil {
-			had.round = t.mu.round
+		if previous != nil {
+			previous.round = t.mu.round
 			p.keptGroups++
-			if had.is.equal(g) {
+			if previous.spec.equal(g) {
 				continue
 			}
 		}
@@ -184,23 +184,23 @@ func (t *Table) groupChanges(p *plan, want []Group) []error {
 			// Fail closed: an invalid group gets no rules, so it allows nothing.
 			next = Group{ID: g.ID}
 		}
-		if had == nil {
-			if fresh == nil {
-				fresh = map[string]bool{}
+		if previous == nil {
+			if added == nil {
+				added = map[string]bool{}
 			}
-			fresh[g.ID] = true
+			added[g.ID] = true
 		}
 		p.changes = append(p.changes, t.groupChange(next))
 		p.onRefusal("group "+g.ID, func() change { return t.groupChange(Group{ID: next.ID}) })
 	}
-	p.fresh = fresh
+	p.added = added
 	return errs
 }
 
 // groupChange returns the change that gives a group the rules and members of g.
 func (t *Table) groupChange(g Group) change {
 	u := compileGroup(g)
-	return change{"group " + g.ID, &u, func() { t.mu.groups[g.ID] = &seen[Group]{g, t.mu.round} }}
+	return change{"group " + g.ID, &u, func() { t.mu.groups[g.ID] = &applied[Group]{g, t.mu.round} }}
 }
 
 // tapRemoval returns the change that deletes the rules of a tap. The guard then drops all packets of the tap.
@@ -212,33 +212,33 @@ func (t *Table) tapRemoval(name string) change {
 func (t *Table) tapChanges(p *plan, want []Tap) []error {
 	var errs []error
 	// If the last Apply had no error and no group is being deleted, the groups of unchanged taps need not be checked.
-	settled := t.mu.clean && p.keptGroups == len(t.mu.groups)
+	groupsUnchanged := t.mu.clean && p.keptGroups == len(t.mu.groups)
 	var differ []*Tap
-	claim := !settled // whether two taps may claim the same address
+	claim := !groupsUnchanged // whether two taps may claim the same address
 	for k := range want {
 		tap := &want[k]
-		had := t.mu.taps[tap.Name]
-		if had != nil && had.round == t.mu.round {
+		previous := t.mu.taps[tap.Name]
+		if previous != nil && previous.round == t.mu.round {
 			errs = append(errs, duplicateTap(tap))
 			continue
 		}
-		if had != nil {
-			had.round = t.mu.round
+		if previous != nil {
+			previous.round = t.mu.round
 			p.keptTaps++
-			if had.is.equal(tap) && (settled || t.wanted(tap.Groups, p.fresh)) {
+			if previous.spec.equal(tap) && (groupsUnchanged || t.wanted(tap.Groups, p.added)) {
 				continue
 			}
 		}
-		claim = claim || had == nil || !slices.Equal(had.is.Addrs, tap.Addrs)
+		claim = claim || previous == nil || !slices.Equal(previous.spec.Addrs, tap.Addrs)
 		differ = append(differ, tap)
 	}
 	var owners map[netip.Addr]string // nil unless needed, because most changes are of groups
 	if claim && len(differ) > 0 {
 		owners = claims(want)
 	}
-	fresh := map[string]bool{}
+	added := map[string]bool{}
 	for _, tap := range differ {
-		if fresh[tap.Name] {
+		if added[tap.Name] {
 			errs = append(errs, duplicateTap(tap))
 			continue
 		}
@@ -246,7 +246,7 @@ func (t *Table) tapChanges(p *plan, want []Tap) []error {
 		if owners != nil {
 			err = errors.Join(err, claimed(owners, tap))
 		}
-		if !t.wanted(tap.Groups, p.fresh) {
+		if !t.wanted(tap.Groups, p.added) {
 			err = errors.Join(err, fmt.Errorf("%w: tap %s is in groups %v, of which one is not there", ErrInvalid, tap.Name, tap.Groups))
 		}
 		if err != nil {
@@ -256,11 +256,11 @@ func (t *Table) tapChanges(p *plan, want []Tap) []error {
 			}
 			continue
 		}
-		fresh[tap.Name] = true
+		added[tap.Name] = true
 		p.onRefusal("tap "+tap.Name, func() change { return t.tapRemoval(tap.Name) })
 		next := tap.clone()
 		u := compileTap(next, t.mu.numbers)
-		p.changes = append(p.changes, change{"tap " + tap.Name, &u, func() { t.mu.taps[next.Name] = &seen[Tap]{next, t.mu.round} }})
+		p.changes = append(p.changes, change{"tap " + tap.Name, &u, func() { t.mu.taps[next.Name] = &applied[Tap]{next, t.mu.round} }})
 	}
 	return errs
 }
@@ -268,9 +268,9 @@ func (t *Table) tapChanges(p *plan, want []Tap) []error {
 func duplicateTap(tap *Tap) error { return fmt.Errorf("%w: tap %s comes twice", ErrInvalid, tap.Name) }
 
 // wanted reports whether all of the groups are wanted in this round.
-func (t *Table) wanted(groups []string, fresh map[string]bool) bool {
+func (t *Table) wanted(groups []string, added map[string]bool) bool {
 	for _, g := range groups {
-		if had := t.mu.groups[g]; (had == nil || had.round != t.mu.round) && !fresh[g] {
+		if previous := t.mu.groups[g]; (previous == nil || previous.round != t.mu.round) && !added[g] {
 			return false
 		}
 	}
@@ -307,7 +307,7 @@ func claimed(owners map[netip.Addr]string, tap *Tap) error {
 type plan struct {
 	changes []change
 	stale   *desiredObjects
-	fresh   map[string]bool // new groups
+	added   map[string]bool // new groups
 	// fallbacks holds, by the key of a unit, the change that takes the unit's rights away.
 	fallbacks map[string]func() change
 
@@ -380,10 +380,10 @@ func (t *Table) transact(chunk []change) error {
 			}
 			return nil
 		}
-		if attempt == attempts || !errors.Is(err, unix.ENOBUFS) && !errors.Is(err, unix.EINTR) && !errors.Is(err, errNoAnswer) {
+		if attempt == attempts || !errors.Is(err, unix.ENOBUFS) && !errors.Is(err, unix.EINTR) && !errors.Is(err, errNoResponse) {
 			return err
 		}
-		t.mu.lost++
+		t.mu.lostResponses++
 		// The kernel may have committed the transaction. Read its state and send only what is missing.
 		m, rerr := t.read()
 		if rerr != nil {

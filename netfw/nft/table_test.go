@@ -39,18 +39,18 @@ func mustApply(t *testing.T, table *Table, f Firewall) {
 // same checks that the kernel has exactly what a table freshly made in another namespace has.
 func same(t *testing.T, table *Table, f Firewall) {
 	t.Helper()
-	fresh := New("test", second(t).FD())
-	t.Cleanup(fresh.Close)
-	mustApply(t, fresh, f)
+	added := New("test", second(t).FD())
+	t.Cleanup(added.Close)
+	mustApply(t, added, f)
 	table.mu.Lock()
 	defer table.mu.Unlock()
-	fresh.mu.Lock()
-	defer fresh.mu.Unlock()
+	added.mu.Lock()
+	defer added.mu.Unlock()
 	have, err := table.read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	want, err := fresh.read()
+	want, err := added.read()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -94,7 +94,7 @@ func describe(m *kernelState) string {
 }
 
 // Whatever way a firewall went, in the end the kernel has what it would have had at once.
-func TestManyChangesLeadToTheSame(t *testing.T) {
+func TestIncrementalChangesEqualAFreshLoad(t *testing.T) {
 	ns := namespace(t)
 	table := New("test", ns.FD())
 	t.Cleanup(table.Close)
@@ -102,7 +102,7 @@ func TestManyChangesLeadToTheSame(t *testing.T) {
 	public := netip.MustParseAddr("203.0.113.5")
 	for step := range 40 {
 		n := 1 + step*7%12
-		f = crowd(n)
+		f = firewallWithTaps(n)
 		f.Uplink = step%5 != 0
 		f.DNS = []netip.Addr{addr(1000 + step%3)}
 		for k := range f.Taps {
@@ -139,8 +139,8 @@ func TestManyChangesLeadToTheSame(t *testing.T) {
 	if err := table.Remove(); err != nil {
 		t.Fatal(err)
 	}
-	if there, err := table.Exists(); err != nil || there {
-		t.Errorf("the table is there: %v %v", there, err)
+	if existing, err := table.Exists(); err != nil || existing {
+		t.Errorf("the table is there: %v %v", existing, err)
 	}
 }
 
@@ -148,7 +148,7 @@ func TestLargeLoadIsSplit(t *testing.T) {
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)
 	table.limit = 16
-	f := crowd(100)
+	f := firewallWithTaps(100)
 	// Groups of 400 and more members and blocks: their elements do not fit into one attribute, nor into one set.
 	for k := range 1500 {
 		f.Groups[0].Remote = append(f.Groups[0].Remote, addr(100000+k))
@@ -160,13 +160,13 @@ func TestLargeLoadIsSplit(t *testing.T) {
 }
 
 // With buffers that are too small the answers of the kernel get lost, though it has done what was asked: it is asked what it has.
-func TestLostAnswerIsLookedUp(t *testing.T) {
+func TestKernelIsReadAfterALostResponse(t *testing.T) {
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)
 	table.buffer = 4096
-	f := crowd(150)
+	f := firewallWithTaps(150)
 	mustApply(t, table, f)
-	if table.mu.lost == 0 {
+	if table.mu.lostResponses == 0 {
 		t.Error("no answer was lost")
 	}
 	f.Taps = f.Taps[:20]
@@ -175,10 +175,10 @@ func TestLostAnswerIsLookedUp(t *testing.T) {
 }
 
 // A unit that the kernel refuses is found, and the others are in force.
-func TestOneBadUnit(t *testing.T) {
+func TestRefusedTapFailsClosedAndOthersAreApplied(t *testing.T) {
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)
-	f := crowd(4)
+	f := firewallWithTaps(4)
 	mustApply(t, table, f)
 	// Taken away behind the table's back: whoever jumps to it cannot be made.
 	conn, err := New("test", table.ns).dial()
@@ -204,7 +204,7 @@ func TestOneBadUnit(t *testing.T) {
 	}
 	groupsOf := func(tap string) (all []string) {
 		for k := range 2 {
-			if g, ok := m.sets[object{inet, place(belongs, k)}][string(ifname(tap))]; ok {
+			if g, ok := m.sets[object{inet, slotMap(groupsOf, k)}][string(ifname(tap))]; ok {
 				all = append(all, m.numbers().ids[g])
 			}
 		}
@@ -221,14 +221,14 @@ func TestOneBadUnit(t *testing.T) {
 	same(t, table, f)
 }
 
-func TestInvalid(t *testing.T) {
+func TestInvalidFirewallsAreRefused(t *testing.T) {
 	tap := func(change func(*Tap)) Firewall {
-		f := crowd(1)
+		f := firewallWithTaps(1)
 		change(&f.Taps[0])
 		return f
 	}
 	group := func(r Rule) Firewall {
-		f := crowd(1)
+		f := firewallWithTaps(1)
 		f.Groups[0].Ingress = []Rule{r}
 		return f
 	}
@@ -262,10 +262,10 @@ func TestInvalid(t *testing.T) {
 }
 
 // What is wrong is told again by every Apply, though nothing changed since the last, until it is mended.
-func TestWrongIsToldAgain(t *testing.T) {
+func TestErrorsAreReportedByEveryApply(t *testing.T) {
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)
-	f := crowd(4)
+	f := firewallWithTaps(4)
 	mustApply(t, table, f)
 	mustApply(t, table, f)
 	for name, wrong := range map[string]func(Firewall) Firewall{
@@ -279,13 +279,13 @@ func TestWrongIsToldAgain(t *testing.T) {
 			return f
 		},
 		"a tap claims what is another's, both new": func(f Firewall) Firewall {
-			f.Taps = append(slices.Clone(f.Taps), crowd(6).Taps[4:]...)
-			f.Groups = append(slices.Clone(f.Groups), crowd(6).Groups[5:]...)
+			f.Taps = append(slices.Clone(f.Taps), firewallWithTaps(6).Taps[4:]...)
+			f.Groups = append(slices.Clone(f.Groups), firewallWithTaps(6).Groups[5:]...)
 			f.Taps[5].Addrs = f.Taps[4].Addrs
 			return f
 		},
 		"a tap comes twice":     func(f Firewall) Firewall { f.Taps = append(slices.Clone(f.Taps), f.Taps[0]); return f },
-		"a new tap comes twice": func(f Firewall) Firewall { n := crowd(5); n.Taps = append(n.Taps, n.Taps[4]); return n },
+		"a new tap comes twice": func(f Firewall) Firewall { n := firewallWithTaps(5); n.Taps = append(n.Taps, n.Taps[4]); return n },
 	} {
 		for round := range 3 {
 			if err := table.Apply(wrong(f)); !errors.Is(err, ErrInvalid) {

@@ -83,7 +83,7 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired) error {
 		}
 	}
 	c.Public = d.Public
-	c.Silent = func(public netip.Addr, claimed time.Time) bool {
+	c.MayHaveMoved = func(public netip.Addr, claimed time.Time) bool {
 		// A host that is cut off hears only by ARP that an address has moved. It believes that until it reaches the
 		// store.
 		reached := h.reached.Load()

@@ -154,7 +154,7 @@ func (h *Network) translateRemote(n *netfw.Network, d *network.DesiredVPC, old *
 	}
 	local := make(map[string]*netfw.Interface, len(n.Interfaces))
 	for k := range n.Interfaces {
-		n.Interfaces[k].Away = false
+		n.Interfaces[k].Standby = false
 		local[n.Interfaces[k].ID] = &n.Interfaces[k]
 	}
 	for _, r := range d.Remote {
@@ -165,7 +165,7 @@ func (h *Network) translateRemote(n *netfw.Network, d *network.DesiredVPC, old *
 		}
 		n.Remote = append(n.Remote, netfw.Remote{ID: e.ID, Host: r.Host, Addresses: addresses, AnySource: !e.SourceDestCheck})
 		if i := local[e.ID]; i != nil {
-			i.Away = true
+			i.Standby = true
 		} else {
 			addResourceName(n, e)
 		}
