@@ -139,10 +139,6 @@ var statusFilters = filter.Set[statusView]{Fields: map[string]func(*statusView) 
 	"system-status.status":         func(s *statusView) []string { return []string{model.Val(s.SystemStatus.Status)} },
 }}
 
-// initializing is how long the status checks of an instance are "initializing" after its start. The server cannot look
-// inside the guest. It assumes that the guest has booted after this time.
-const initializing = 5 * time.Second
-
 // describeInstanceStatus returns the status of running instances, and of others if the request includes them.
 func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.DescribeInstanceStatusRequest) (*model.DescribeInstanceStatusResult, error) {
 	all, err := s.cfg.Hosting.Hosts(ctx)
@@ -198,32 +194,35 @@ func encodeEvents(i *records.Instance, h *records.Host) []model.InstanceStatusEv
 }
 
 func (s *Server) encodeStatus(i *records.Instance, h records.Host, now time.Time) statusView {
-	var since *time.Time
-	summary, detail := "not-applicable", ""
+	var system, guest, volumes records.Check // not applicable
 	if i.State == records.Running {
-		summary, detail = "ok", "passed"
-		if now.Sub(records.Time(i.Changed)) < initializing {
-			summary, detail = "initializing", "initializing"
-		}
-		if h.State == records.HostLost {
-			summary, detail, since = "impaired", "failed", new(records.Time(h.LostAt))
-		}
+		system, guest, volumes = i.Status(&h, now)
 	}
-	check := func() *model.InstanceStatusSummary {
-		out := &model.InstanceStatusSummary{Status: new(summary)}
-		if detail != "" {
-			out.Details = []model.InstanceStatusDetails{{Name: new("reachability"), Status: new(detail), ImpairedSince: since}}
-		}
-		return out
-	}
-	disks := &model.EbsStatusSummary{Status: new(summary)}
-	if detail != "" {
-		disks.Details = []model.EbsStatusDetails{{Name: new("reachability"), Status: new(detail), ImpairedSince: since}}
+	ebs := encodeCheck(volumes)
+	disks := &model.EbsStatusSummary{Status: ebs.Status}
+	for _, d := range ebs.Details {
+		disks.Details = append(disks.Details,
+			model.EbsStatusDetails{Name: d.Name, Status: d.Status, ImpairedSince: d.ImpairedSince})
 	}
 	return statusView{core: i, InstanceStatus: model.InstanceStatus{
-		AvailabilityZone: new(i.Zone), AvailabilityZoneId: new(s.network.ZoneID(i.Zone)), AttachedEbsStatus: disks, InstanceId: new(i.ID), InstanceState: encodeState(i.State), InstanceStatus: check(), SystemStatus: check(),
-		Events: encodeEvents(i, &h),
+		AvailabilityZone: new(i.Zone), AvailabilityZoneId: new(s.network.ZoneID(i.Zone)), InstanceId: new(i.ID),
+		InstanceState: encodeState(i.State), InstanceStatus: encodeCheck(guest), SystemStatus: encodeCheck(system),
+		AttachedEbsStatus: disks, Events: encodeEvents(i, &h),
 	}}
+}
+
+// encodeCheck returns the summary of a status check. The zero value of a check means that it is not applicable.
+func encodeCheck(c records.Check) *model.InstanceStatusSummary {
+	summary, detail := string(c.Status), model.InstanceStatusDetails{Name: new("reachability"), Status: new(string(c.Status))}
+	switch c.Status {
+	case "":
+		return &model.InstanceStatusSummary{Status: new("not-applicable")}
+	case records.CheckPassed:
+		summary = "ok"
+	case records.CheckFailed:
+		summary, detail.ImpairedSince = "impaired", new(records.Time(c.Since))
+	}
+	return &model.InstanceStatusSummary{Status: &summary, Details: []model.InstanceStatusDetails{detail}}
 }
 
 // checkInstanceIDs returns an error if a list of instance IDs is empty or contains an invalid ID.

@@ -43,7 +43,8 @@
 // # What it needs
 //
 // Linux with nftables, tun and veth. The process must run as root, or have CAP_NET_ADMIN, CAP_SYS_ADMIN and
-// CAP_NET_BIND_SERVICE and write access to /run/netns; ErrPrivilege says what is missing. The package runs no command line
+// CAP_NET_BIND_SERVICE and write access to /run/netns; ErrPrivilege says what is missing. Probe and ApplyCluster
+// also need CAP_NET_RAW. The package runs no command line
 // tools: it uses netlink.
 //
 // # What it may not know

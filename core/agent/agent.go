@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/agent/internal/diskfile"
 	"github.com/aureole-cloud/aureole/core/agent/internal/hostfs"
 	"github.com/aureole-cloud/aureole/core/agent/metadata"
+	"github.com/aureole-cloud/aureole/core/agent/statuscheck"
 	"github.com/aureole-cloud/aureole/core/agent/volume"
 	"github.com/aureole-cloud/aureole/core/compute"
 	"github.com/aureole-cloud/aureole/core/controller"
@@ -29,6 +30,7 @@ type Agent struct {
 	images    *imagecache.Controller
 	network   *hostnet.Network
 	lease     *hostLease
+	checks    *statuscheck.Monitor
 	// The files that calls from other hosts work on. Both are nil with Config.NoGuests.
 	instanceStore *instance.Store
 	volumeStore   *volume.Store
@@ -98,6 +100,13 @@ func (a *Agent) compose(ctx context.Context) error {
 		return err
 	}
 	a.lease = &hostLease{cfg: cfg, log: a.log, fence: p.fence, renewed: a.network.LeaseRenewed}
+	probe := a.network.Probe
+	if cfg.NoGuests {
+		probe = statuscheck.SimulatedProbe(cfg.Hypervisor)
+	}
+	a.checks = statuscheck.New(statuscheck.Config{
+		Host: cfg.Host, Records: cfg.Compute.Hosting, VMs: cfg.Hypervisor, Probe: probe, Logger: a.log, Metrics: cfg.Controllers,
+	})
 	a.images = imagecache.New(imagecache.Config{
 		Host: cfg.Host, Images: cfg.Compute.Images, FastRestores: cfg.Compute.Snapshots, Files: p.images, UserMessage: instance.UserMessage,
 		Logger: a.log, Metrics: cfg.Controllers,
@@ -176,7 +185,8 @@ func (a *Agent) start(ctx context.Context) error {
 	sub.List = func(ctx context.Context) error { return a.enqueueAll(ctx, true) } // VMs are adopted only once
 	a.work.Go(func() {
 		controller.RunAll(a.life,
-			a.instances.Run, a.volumes.Run, a.images.Run, a.network.Run, a.newSweeper().Run, sub.Run, a.followVMs)
+			a.instances.Run, a.volumes.Run, a.images.Run, a.network.Run, a.checks.Run,
+			a.newSweeper().Run, sub.Run, a.followVMs)
 	})
 	return nil
 }

@@ -7,6 +7,7 @@
 //   - volume: the files of volumes, their snapshots and their mirrors.
 //   - imagecache: cached images, fast restores, and warm images.
 //   - hostnet: VPCs, firewall rules and the overlay on this host.
+//   - statuscheck: the status checks of instances.
 //
 // The Agent composes them, routes the events of the store and of the hypervisor to them, and holds the host lease.
 //

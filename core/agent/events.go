@@ -25,6 +25,7 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	for _, p := range ev.Puts {
 		if records.IsInstanceOrVolume(p.Key) {
 			a.lease.fence.recordsChanged()
+			a.checks.RecordsChanged()
 		} else if id, ok := records.AssignmentOn(a.cfg.Host, p.Key); ok {
 			a.instances.Enqueue(instance.ID(id), true)
 		} else if id, ok := records.VolumeWorkOn(a.cfg.Host, p.Key); ok {
@@ -46,6 +47,7 @@ func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 // backoffs.
 func (a *Agent) enqueueAll(ctx context.Context, urgent bool) error {
 	a.lease.fence.recordsChanged()
+	a.checks.RecordsChanged()
 	otherVMs, err := a.instances.EnqueueAll(ctx, urgent)
 	if err != nil {
 		return err

@@ -24,6 +24,7 @@ type Driver interface {
 	Remove(ctx context.Context, network string) error
 	PrepareTap(ctx context.Context, network, iface string) (string, error)
 	Plug(ctx context.Context, network, iface string) error
+	Probe(ctx context.Context, network string, ifaces []string, timeout time.Duration) (map[string]bool, error)
 	ApplyCluster(ctx context.Context, c netfw.Cluster) error
 	Connections(ctx context.Context, network, iface string) ([]netfw.Connection, error)
 	Track(ctx context.Context, network, iface string, all []netfw.Connection) error

@@ -84,7 +84,27 @@ type Instance struct {
 	MoveError   string    `msg:"me,omitempty"` // why it could not move, for the operator
 	FailedDrain int64     `msg:"fd,omitempty"` // the Host.DrainedAt of a drain that does not try it again
 	Restart     bool      `msg:"rt,omitempty"` // it is stopping only to move
+
+	Checks StatusChecks `msg:"sc,omitzero"` // the last report of its host; Status says whether that still holds
 }
+
+// StatusChecks are the results of the checks that a host has made during one run of a guest.
+type StatusChecks struct {
+	Host     string `msg:"h"`
+	Boot     uint32 `msg:"b"`           // Instance.Boot at the time
+	Rebooted uint32 `msg:"r,omitempty"` // Instance.Rebooted at the time
+	Guest    Check  `msg:"g"`
+	Volumes  Check  `msg:"v"`
+}
+
+// Check is the result of one status check.
+type Check struct {
+	Status CheckStatus `msg:"s"`
+	Since  int64       `msg:"t,omitempty"` // when a failed check began to fail, in unix milliseconds
+}
+
+// CheckStatus is the result of a status check, in the words of EC2's reachability detail.
+type CheckStatus string
 
 // Placement is the placement group of an instance.
 type Placement struct {

@@ -194,6 +194,118 @@ func (z Blob) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z Check) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.Since == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "s"
+		o = append(o, 0xa1, 0x73)
+		o = msgp.AppendString(o, string(z.Status))
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "t"
+			o = append(o, 0xa1, 0x74)
+			o = msgp.AppendInt64(o, z.Since)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *Check) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			{
+				var zb0002 string
+				zb0002, bts, err = msgp.ReadStringBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Status")
+					return
+				}
+				z.Status = CheckStatus(zb0002)
+			}
+		case "t":
+			z.Since, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Since")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z Check) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(string(z.Status)) + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z CheckStatus) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	o = msgp.AppendString(o, string(z))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *CheckStatus) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	{
+		var zb0001 string
+		zb0001, bts, err = msgp.ReadStringBytes(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		(*z) = CheckStatus(zb0001)
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z CheckStatus) Msgsize() (s int) {
+	s = msgp.StringPrefixSize + len(string(z))
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Disk) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -1983,8 +2095,8 @@ func (z *Import) Msgsize() (s int) {
 func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(53)
-	var zb0001Mask uint64 /* 53 bits */
+	zb0001Len := uint32(54)
+	var zb0001Mask uint64 /* 54 bits */
 	_ = zb0001Mask
 	if z.LaunchIndex == 0 {
 		zb0001Len--
@@ -2125,6 +2237,10 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Restart == false {
 		zb0001Len--
 		zb0001Mask |= 0x10000000000000
+	}
+	if z.Checks.IsZero() {
+		zb0001Len--
+		zb0001Mask |= 0x20000000000000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -2438,6 +2554,15 @@ func (z *Instance) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "rt"
 			o = append(o, 0xa2, 0x72, 0x74)
 			o = msgp.AppendBool(o, z.Restart)
+		}
+		if (zb0001Mask & 0x20000000000000) == 0 { // if not omitted
+			// string "sc"
+			o = append(o, 0xa2, 0x73, 0x63)
+			o, err = z.Checks.MarshalMsg(o)
+			if err != nil {
+				err = msgp.WrapError(err, "Checks")
+				return
+			}
 		}
 	}
 	return
@@ -2946,6 +3071,12 @@ func (z *Instance) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "Restart")
 				return
 			}
+		case "sc":
+			bts, err = z.Checks.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Checks")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2970,7 +3101,7 @@ func (z *Instance) Msgsize() (s int) {
 	for za0001 := range z.Disks {
 		s += z.Disks[za0001].Msgsize()
 	}
-	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize
+	s += 3 + z.Source.Msgsize() + 3 + z.Metadata.Msgsize() + 3 + msgp.StringPrefixSize + len(z.ShutdownBehavior) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.CPUCredits) + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 3 + msgp.Int64Size + 3 + msgp.Uint8Size + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.Imaging) + 3 + msgp.Uint8Size + 3 + msgp.StringPrefixSize + len(z.Host) + 3 + msgp.BoolSize + 3 + msgp.Uint32Size + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Reason.Code) + 2 + msgp.StringPrefixSize + len(z.Reason.Message) + 3 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.TransitionReason) + 3 + 1 + 2 + msgp.StringPrefixSize + len(z.Placement.Group) + 2 + msgp.StringPrefixSize + len(z.Placement.Name) + 2 + msgp.IntSize + 3 + msgp.BoolSize + 3 + msgp.StringPrefixSize + len(z.MoveTo) + 3 + msgp.Uint32Size + 3 + msgp.StringPrefixSize + len(z.MoveError) + 3 + msgp.Int64Size + 3 + msgp.BoolSize + 3 + z.Checks.Msgsize()
 	return
 }
 
@@ -4047,5 +4178,228 @@ func (z *State) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z State) Msgsize() (s int) {
 	s = msgp.Uint8Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *StatusChecks) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
+	_ = zb0001Mask
+	if z.Rebooted == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "h"
+		o = append(o, 0xa1, 0x68)
+		o = msgp.AppendString(o, z.Host)
+		// string "b"
+		o = append(o, 0xa1, 0x62)
+		o = msgp.AppendUint32(o, z.Boot)
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			o = msgp.AppendUint32(o, z.Rebooted)
+		}
+		// string "g"
+		o = append(o, 0xa1, 0x67)
+		// check for omitted fields
+		zb0002Len := uint32(2)
+		var zb0002Mask uint8 /* 2 bits */
+		_ = zb0002Mask
+		if z.Guest.Since == 0 {
+			zb0002Len--
+			zb0002Mask |= 0x2
+		}
+		// variable map header, size zb0002Len
+		o = append(o, 0x80|uint8(zb0002Len))
+
+		// skip if no fields are to be emitted
+		if zb0002Len != 0 {
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, string(z.Guest.Status))
+			if (zb0002Mask & 0x2) == 0 { // if not omitted
+				// string "t"
+				o = append(o, 0xa1, 0x74)
+				o = msgp.AppendInt64(o, z.Guest.Since)
+			}
+		}
+		// string "v"
+		o = append(o, 0xa1, 0x76)
+		// check for omitted fields
+		zb0003Len := uint32(2)
+		var zb0003Mask uint8 /* 2 bits */
+		_ = zb0003Mask
+		if z.Volumes.Since == 0 {
+			zb0003Len--
+			zb0003Mask |= 0x2
+		}
+		// variable map header, size zb0003Len
+		o = append(o, 0x80|uint8(zb0003Len))
+
+		// skip if no fields are to be emitted
+		if zb0003Len != 0 {
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			o = msgp.AppendString(o, string(z.Volumes.Status))
+			if (zb0003Mask & 0x2) == 0 { // if not omitted
+				// string "t"
+				o = append(o, 0xa1, 0x74)
+				o = msgp.AppendInt64(o, z.Volumes.Since)
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *StatusChecks) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	if zb0001 > z26707251limitMaps {
+		err = msgp.ErrLimitExceeded
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "h":
+			z.Host, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Host")
+				return
+			}
+		case "b":
+			z.Boot, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Boot")
+				return
+			}
+		case "r":
+			z.Rebooted, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Rebooted")
+				return
+			}
+		case "g":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Guest")
+				return
+			}
+			if zb0002 > z26707251limitMaps {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			for zb0002 > 0 {
+				zb0002--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Guest")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "s":
+					{
+						var zb0003 string
+						zb0003, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Guest", "Status")
+							return
+						}
+						z.Guest.Status = CheckStatus(zb0003)
+					}
+				case "t":
+					z.Guest.Since, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Guest", "Since")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Guest")
+						return
+					}
+				}
+			}
+		case "v":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Volumes")
+				return
+			}
+			if zb0004 > z26707251limitMaps {
+				err = msgp.ErrLimitExceeded
+				return
+			}
+			for zb0004 > 0 {
+				zb0004--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "Volumes")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "s":
+					{
+						var zb0005 string
+						zb0005, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Volumes", "Status")
+							return
+						}
+						z.Volumes.Status = CheckStatus(zb0005)
+					}
+				case "t":
+					z.Volumes.Since, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Volumes", "Since")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Volumes")
+						return
+					}
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *StatusChecks) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.Host) + 2 + msgp.Uint32Size + 2 + msgp.Uint32Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(string(z.Guest.Status)) + 2 + msgp.Int64Size + 2 + 1 + 2 + msgp.StringPrefixSize + len(string(z.Volumes.Status)) + 2 + msgp.Int64Size
 	return
 }
