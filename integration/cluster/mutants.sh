@@ -29,7 +29,7 @@ mutant 'new members get only the log' $r/snapshot.go 's/state.Position(s) + 2/st
 mutant 'a snapshot keeps deleted rows' storage/kv/local/replica.go 's/w.DeleteRange(from, end)/nil/' $r TestSnapshot
 mutant 'two copies on one machine are enough' storage/blobpool/pool.go 's/!v.spread ||/true ||/' storage/blobpool/remote TestWriteNeeds
 mutant 'any certificate is accepted' storage/peer/identity.go 's/!ed25519.Verify(/false \&\& &/' storage/peer Test
-mutant 'an outdated disk is believed' storage/mirror/mirror.go 's/epochs\[i\] != m.epoch || //' storage/mirror TestDisksFail
+mutant 'an outdated disk is believed' storage/pebbledb/mirrorfs/mirror.go 's/epochs\[i\] != m.epoch || //' storage/pebbledb/mirrorfs TestDisksFail
 mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyMember/keys
 mutant 'a member from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestMemberFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout

@@ -10,8 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/aureole-cloud/aureole/storage/blobref"
-	"github.com/aureole-cloud/aureole/storage/lookup"
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // index maps blobs to their places. It can be rebuilt from the segments. So most changes are not synced, except for
@@ -23,7 +22,7 @@ import (
 type index struct {
 	db    *pebble.DB
 	cache *pebble.Cache
-	mark  *syncmark.FS
+	mark  *pebbledb.MarkedFS
 	mu    sync.Mutex // serializes changes of entries and segment records
 
 	fatal     func(op string, err error) error // makes the device fail; returns its ErrFailed
@@ -96,7 +95,7 @@ func (x *index) get(part blobref.Partition, id blobref.ID) (place, error) {
 
 // getNew is get for a blob that probably does not exist.
 func (x *index) getNew(part blobref.Partition, id blobref.ID) (place, error) {
-	return x.read(lookup.Filtered, part, id)
+	return x.read(pebbledb.GetFiltered, part, id)
 }
 
 func (x *index) read(get func(*pebble.DB, []byte) ([]byte, io.Closer, error), part blobref.Partition, id blobref.ID) (place, error) {

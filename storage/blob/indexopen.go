@@ -12,8 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/bloom"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
-	"github.com/aureole-cloud/aureole/storage/compaction"
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // indexFS is the file system for the index. It does not lock the index, because the lock of the device protects its folder,
@@ -66,7 +65,7 @@ func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) 
 	if err := o.FS.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("blob: open index: %w", err)
 	}
-	if x.mark, err = syncmark.Open(o.FS, dir, syncmark.Options{Copy: true, Logger: o.Logger}); errors.Is(err, syncmark.ErrDamaged) {
+	if x.mark, err = pebbledb.OpenMarked(o.FS, dir, pebbledb.MarkOptions{Copy: true, Logger: o.Logger}); errors.Is(err, pebbledb.ErrDamaged) {
 		return nil, fmt.Errorf("%w: %w", errDamagedIndex, err)
 	} else if err != nil {
 		return nil, fmt.Errorf("blob: open index: %w", err)
@@ -98,7 +97,7 @@ func openEngine(o Options, dir string, readOnly bool, fatal func(string, error) 
 	for i := range po.Levels {
 		po.Levels[i].FilterPolicy = bloom.FilterPolicy(10)
 	}
-	compactions := compaction.NewScheduler()
+	compactions := pebbledb.NewScheduler()
 	po.Experimental.CompactionScheduler = compactions
 	if x.db, err = pebble.Open(dir, po); err == nil {
 		if err = x.mark.Opened(); err != nil {

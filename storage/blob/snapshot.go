@@ -5,8 +5,9 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/aureole-cloud/aureole/storage/syncmark"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // ErrReadOnly is returned by all writes to a snapshot.
@@ -66,7 +67,7 @@ func (h *Hold) snapshot(dir string) error {
 	if err := d.index.db.Checkpoint(d.fs.PathJoin(dir, "index")); err != nil {
 		return fmt.Errorf("index: %w", err)
 	}
-	if err := syncmark.TrimCopy(d.fs, d.fs.PathJoin(dir, "index")); err != nil {
+	if err := pebbledb.TrimCopy(d.fs, d.fs.PathJoin(dir, "index")); err != nil {
 		return fmt.Errorf("index: %w", err)
 	}
 	names, err := d.fs.List(d.segmentDir())

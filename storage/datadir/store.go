@@ -11,7 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
-	"github.com/aureole-cloud/aureole/storage/mirror"
+	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
 // NewestCopies returns the folders of the copies of a stopped server's store that are known to have all commits.
@@ -23,15 +23,15 @@ func NewestCopies(dir *Dir) []string {
 	for _, path := range dir.OtherSpares() {
 		dirs = append(dirs, StoreDir(path))
 	}
-	return mirror.Newest(dirs)
+	return mirrorfs.Newest(dirs)
 }
 
-// VerifyStore implements mirror.Config.Verify.
+// VerifyStore implements mirrorfs.Config.Verify.
 func VerifyStore(ctx context.Context, c local.Config, dir string) error {
 	c.Dir = dir
 	st, err := local.Open(c)
 	if errors.Is(err, local.ErrLocked) {
-		return fmt.Errorf("%w: %w", mirror.ErrInUse, err)
+		return fmt.Errorf("%w: %w", mirrorfs.ErrInUse, err)
 	} else if err != nil {
 		return err
 	}
@@ -56,8 +56,8 @@ type Store struct {
 
 	dir    *Dir
 	cfg    StoreConfig
-	mirror *mirror.FS // nil if the store has one replica
-	spares []string   // the other data directories that have a replica
+	mirror *mirrorfs.FS // nil if the store has one replica
+	spares []string     // the other data directories that have a replica
 }
 
 // OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last, or
@@ -123,13 +123,13 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 	switch {
 	case s.dir.Membership() != nil: // the other members have the copies
 		copies = 1
-	case copies != 0 || len(s.cfg.DataDirs) < mirror.Copies || len(s.dir.Spares()) > 0:
+	case copies != 0 || len(s.cfg.DataDirs) < mirrorfs.Copies || len(s.dir.Spares()) > 0:
 	case !s.dir.Started():
-		copies = mirror.Copies
+		copies = mirrorfs.Copies
 	default:
 		s.cfg.Logger.Warn("the store is only in the first data folder; --store-copies 3 keeps it on three, and --store-copies 1 ends this warning")
 	}
-	if len(s.dir.Spares()) == 0 && copies != mirror.Copies {
+	if len(s.dir.Spares()) == 0 && copies != mirrorfs.Copies {
 		return nil
 	}
 	folders, err := s.replicaDirs()
@@ -137,12 +137,12 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 		return err
 	}
 	plain := *c
-	cfg := mirror.Config{Logger: c.Logger, Verify: func(dir string) error { return VerifyStore(ctx, plain, dir) }}
+	cfg := mirrorfs.Config{Logger: c.Logger, Verify: func(dir string) error { return VerifyStore(ctx, plain, dir) }}
 	for _, path := range folders {
 		cfg.Dirs = append(cfg.Dirs, StoreDir(path))
 	}
 	if copies == 1 {
-		err := mirror.Dissolve(cfg)
+		err := mirrorfs.Dissolve(cfg)
 		for _, path := range folders[1:] {
 			if err == nil {
 				err = RemoveSpare(path)
@@ -153,18 +153,18 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 		}
 		return s.dir.SetSpares(nil)
 	}
-	if len(s.dir.Spares()) == 0 && len(folders) < mirror.Copies {
+	if len(s.dir.Spares()) == 0 && len(folders) < mirrorfs.Copies {
 		return errors.New("store-copies: three copies need three --data folders")
 	}
 	if err := s.dir.SetSpares(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.dir.Spares(), folders))))); err != nil {
 		return err
 	}
-	if s.mirror, err = mirror.Open(cfg); errors.Is(err, mirror.ErrNoQuorum) {
+	if s.mirror, err = mirrorfs.Open(cfg); errors.Is(err, mirrorfs.ErrNoQuorum) {
 		return fmt.Errorf("%w; mount the others and name them by --data, or accept one that may be outdated by --store-copies 1", err)
 	} else if err != nil {
 		return err
 	}
-	c.FS, c.OpenFiles, s.spares = s.mirror, max(80, c.OpenFiles/mirror.Copies), folders[1:]
+	c.FS, c.OpenFiles, s.spares = s.mirror, max(80, c.OpenFiles/mirrorfs.Copies), folders[1:]
 	return nil
 }
 
@@ -181,7 +181,7 @@ func (s *Store) replicaDirs() ([]string, error) {
 		if err := s.dir.CheckSpare(path); err != nil {
 			return nil, err
 		}
-		_, noCopy := os.Stat(mirror.EpochFile(StoreDir(path)))
+		_, noCopy := os.Stat(mirrorfs.EpochFile(StoreDir(path)))
 		_, noDevice := ReadDevice(path)
 		switch {
 		case path == s.dir.Path():
@@ -194,15 +194,15 @@ func (s *Store) replicaDirs() ([]string, error) {
 			fresh = append(fresh, path)
 		}
 	}
-	epoch := func(path string) uint64 { return mirror.Epoch(StoreDir(path)) }
+	epoch := func(path string) uint64 { return mirrorfs.Epoch(StoreDir(path)) }
 	for _, path := range s.dir.OtherSpares() { // like devices, they need not be named again
-		if len(s.cfg.DataDirs) < mirror.Copies && !slices.Contains(folders, path) && epoch(path) > 0 {
+		if len(s.cfg.DataDirs) < mirrorfs.Copies && !slices.Contains(folders, path) && epoch(path) > 0 {
 			folders = append(folders, path)
 		}
 	}
 	slices.SortStableFunc(folders[1:], func(a, b string) int { return cmp.Compare(epoch(b), epoch(a)) }) // a replaced disk may be back
 	folders = append(folders, fresh...)
-	return folders[:min(len(folders), mirror.Copies)], nil
+	return folders[:min(len(folders), mirrorfs.Copies)], nil
 }
 
 // WriteSpares enables the other folders with a copy of the store to take the place of the first.

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // Options are the options of a backup.
@@ -104,7 +104,7 @@ func checkFile(ctx context.Context, path string) error {
 	if !strings.HasSuffix(path, ".sst") {
 		return nil // opening the copy verifies the store's logs and manifest
 	}
-	return local.CheckTable(ctx, path)
+	return pebbledb.CheckTable(ctx, path)
 }
 
 // missing returns the names of objects whose bodies are not in the backup. It opens the snapshot's store, which must have

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/storage/peer"
-	"github.com/aureole-cloud/aureole/storage/replica"
+	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 // The calls of a migration, from the source to the target.
@@ -211,8 +211,8 @@ func (st *Store) prepareArrival(ctx context.Context, i *records.Instance) (*hype
 	return spec, st.cfg.Network.PrepareTaps(ctx, i.ID, spec)
 }
 
-func (st *Store) memoryFiles(id string) replica.Files {
-	return replica.Files{Dir: st.cfg.Dir.Instance(id), Prefix: filepath.Base(st.memoryPath(id))}
+func (st *Store) memoryFiles(id string) volumemirror.Files {
+	return volumemirror.Files{Dir: st.cfg.Dir.Instance(id), Prefix: filepath.Base(st.memoryPath(id))}
 }
 
 // sendDirectory copies the directory of an instance to i.MoveTo. Its guest must be paused or off.
@@ -241,7 +241,7 @@ func (st *Store) sendDirectory(ctx context.Context, i *records.Instance) error {
 		return err
 	}
 	noRecord := func(context.Context) error { return nil } // the copy counts from the commit of the migration
-	set := replica.NewSet(st.memoryFiles(i.ID), noRecord)
+	set := volumemirror.NewSet(st.memoryFiles(i.ID), noRecord)
 	defer set.Close()
 	return set.Sync(ctx, c, nil, noRecord)
 }

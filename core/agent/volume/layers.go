@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
-	"github.com/aureole-cloud/aureole/storage/replica"
+	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 // The layers of a volume
@@ -101,7 +101,7 @@ type stack struct {
 
 	// Of a mirrored volume: the socket through which its files are opened, and what changes them.
 	through string
-	mirror  *replica.Set
+	mirror  *volumemirror.Set
 }
 
 // layersOf finds the layers of a volume.

@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 	"github.com/aureole-cloud/aureole/storage/peer"
-	"github.com/aureole-cloud/aureole/storage/replica"
+	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 // StoreConfig holds what a Store needs.
@@ -57,8 +57,8 @@ type Store struct {
 	transfers *semaphore.Weighted // limits how many volumes are compared with another host at a time
 
 	mu       sync.Mutex
-	sets     map[string]*replica.Set    // of the mirrored volumes of this host
-	arriving map[string]*records.Volume // the volumes of VMs that are being started by a live migration
+	sets     map[string]*volumemirror.Set // of the mirrored volumes of this host
+	arriving map[string]*records.Volume   // the volumes of VMs that are being started by a live migration
 }
 
 // OpenStore creates the directory of volumes, and removes the incomplete files that a crash has left. The Store works
@@ -74,7 +74,7 @@ func OpenStore(ctx, life context.Context, cfg StoreConfig) (*Store, error) {
 	return &Store{
 		cfg: cfg, log: cfg.Logger, reporter: reporter{cfg.Host, cfg.Compute, cfg.Logger}, life: life,
 		transfers: semaphore.NewWeighted(diskfile.MaxTransfers),
-		sets:      map[string]*replica.Set{}, arriving: map[string]*records.Volume{},
+		sets:      map[string]*volumemirror.Set{}, arriving: map[string]*records.Volume{},
 	}, nil
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/hypervisor/nbd"
-	"github.com/aureole-cloud/aureole/storage/replica"
+	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 // maxSocketPath is the limit of Linux for the path of a socket, in bytes.
@@ -117,7 +117,7 @@ func (st *Store) openLayer(ctx context.Context, path string) (nbd.Export, error)
 	}
 	l := &layer{store: st, volume: v, name: name}
 	if v.Host == st.cfg.Host {
-		err = l.change(ctx, func(set *replica.Set) error {
+		err = l.change(ctx, func(set *volumemirror.Set) error {
 			set.InSync() // waits for the last write of a client that is gone
 			return nil
 		})
@@ -134,7 +134,7 @@ type layer struct {
 	volume *records.Volume
 	name   string
 	file   *os.File
-	set    atomic.Pointer[replica.Set] // nil for a VM that has arrived, until it writes; never replaced
+	set    atomic.Pointer[volumemirror.Set] // nil for a VM that has arrived, until it writes; never replaced
 }
 
 // Size is more than any layer needs, since an export cannot grow.
@@ -146,7 +146,7 @@ func (*layer) Extent(_ context.Context, _, limit int64) (int64, bool, error) { r
 func (l *layer) Read(_ context.Context, p []byte, offset int64) error {
 	n, err := l.file.ReadAt(p, offset)
 	if set := l.set.Load(); set != nil && set.Closed() {
-		return replica.ErrClosed
+		return volumemirror.ErrClosed
 	}
 	if clear(p[n:]); errors.Is(err, io.EOF) {
 		return nil
@@ -155,22 +155,22 @@ func (l *layer) Read(_ context.Context, p []byte, offset int64) error {
 }
 
 func (l *layer) Write(ctx context.Context, p []byte, offset int64) error {
-	return l.change(ctx, func(set *replica.Set) error { return set.Write(ctx, l.name, p, offset) })
+	return l.change(ctx, func(set *volumemirror.Set) error { return set.Write(ctx, l.name, p, offset) })
 }
 
 // Trim punches a hole.
 func (l *layer) Trim(ctx context.Context, offset, length int64) error {
-	return l.change(ctx, func(set *replica.Set) error { return set.Zero(ctx, l.name, offset, length) })
+	return l.change(ctx, func(set *volumemirror.Set) error { return set.Zero(ctx, l.name, offset, length) })
 }
 
 // Flush syncs the file on both hosts.
 func (l *layer) Flush(ctx context.Context) error {
-	return l.change(ctx, func(set *replica.Set) error { return set.Flush(ctx, l.name) })
+	return l.change(ctx, func(set *volumemirror.Set) error { return set.Flush(ctx, l.name) })
 }
 
 func (l *layer) Close() error { return l.file.Close() }
 
-func (l *layer) change(ctx context.Context, f func(*replica.Set) error) error {
+func (l *layer) change(ctx context.Context, f func(*volumemirror.Set) error) error {
 	if l.set.Load() == nil {
 		set, err := l.store.mirrorOf(ctx, l.volume)
 		if err != nil {
@@ -179,7 +179,7 @@ func (l *layer) change(ctx context.Context, f func(*replica.Set) error) error {
 		l.set.CompareAndSwap(nil, set)
 	}
 	err := f(l.set.Load())
-	left := errors.Is(err, ErrElsewhere) || errors.Is(err, replica.ErrClosed) // the emulator of a guest that has moved flushes when it ends
+	left := errors.Is(err, ErrElsewhere) || errors.Is(err, volumemirror.ErrClosed) // the emulator of a guest that has moved flushes when it ends
 	if err != nil && ctx.Err() == nil && !left {
 		l.store.log.Warn("a mirrored volume cannot be written", "volume", l.volume.ID, "err", err)
 	}

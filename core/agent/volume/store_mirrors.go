@@ -11,10 +11,10 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/storage/peer"
-	"github.com/aureole-cloud/aureole/storage/replica"
+	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
-// Every change of a mirrored volume's files goes through its replica.Set. VMs and tools open the files as exports of
+// Every change of a mirrored volume's files goes through its volumemirror.Set. VMs and tools open the files as exports of
 // the agent. qemu's own mirror job would not do: if its target fails, it acknowledges the write and goes on alone.
 
 // MethodMirror is the call by which the host of a volume sends the volume to the mirror host. See [Store.ServeMirror].
@@ -22,11 +22,11 @@ const MethodMirror peer.Method = 10
 
 var errNoSocket = errs.New(errs.Invalid, "", "The path of the host's instance folder is too long for mirrored volumes")
 
-func (st *Store) mirrorFiles(volume string) replica.Files {
-	return replica.Files{Dir: st.cfg.Dir.Volumes(), Prefix: volume + "."}
+func (st *Store) mirrorFiles(volume string) volumemirror.Files {
+	return volumemirror.Files{Dir: st.cfg.Dir.Volumes(), Prefix: volume + "."}
 }
 
-func (st *Store) openSet(id string) *replica.Set {
+func (st *Store) openSet(id string) *volumemirror.Set {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if set := st.sets[id]; set != nil && !set.Closed() {
@@ -35,14 +35,14 @@ func (st *Store) openSet(id string) *replica.Set {
 	return nil
 }
 
-func (st *Store) allSets() map[string]*replica.Set {
+func (st *Store) allSets() map[string]*volumemirror.Set {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	return maps.Clone(st.sets)
 }
 
 // mirrorOf returns the set of a mirrored volume of this host.
-func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*replica.Set, error) {
+func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror.Set, error) {
 	if set := st.openSet(v.ID); set != nil {
 		return set, nil
 	}
@@ -66,8 +66,8 @@ func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*replica.Set,
 	return st.sets[v.ID], nil
 }
 
-func (st *Store) newSet(v *records.Volume) *replica.Set {
-	return replica.NewSet(st.mirrorFiles(v.ID), func(ctx context.Context) error {
+func (st *Store) newSet(v *records.Volume) *volumemirror.Set {
+	return volumemirror.NewSet(st.mirrorFiles(v.ID), func(ctx context.Context) error {
 		now, err := st.reporter.own(ctx, v.Account, v.ID)
 		if err != nil {
 			return err

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/image"
-	"github.com/aureole-cloud/aureole/storage/replica"
+	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
 func (st *Store) prepareFreeze(ctx context.Context, v *records.Volume) (*hypervisor.Disk, error) {
@@ -134,12 +134,12 @@ func (s *stack) removeLayer(ctx context.Context, path string) error {
 // frozenDisk reads layers for a snapshot. It fails once another host may have written to them.
 type frozenDisk struct {
 	*image.Device
-	mirror *replica.Set // may be nil
+	mirror *volumemirror.Set // may be nil
 }
 
 func (s *stack) openFrozen(ctx context.Context, d *hypervisor.Disk) (frozenDisk, error) {
 	if s.mirror != nil && s.mirror.Closed() {
-		return frozenDisk{}, replica.ErrClosed
+		return frozenDisk{}, volumemirror.ErrClosed
 	}
 	dev, err := image.Open(ctx, d)
 	return frozenDisk{dev, s.mirror}, err
@@ -149,7 +149,7 @@ func (s *stack) openFrozen(ctx context.Context, d *hypervisor.Disk) (frozenDisk,
 func (d frozenDisk) ReadAt(p []byte, offset int64) (int, error) {
 	n, err := d.Device.ReadAt(p, offset)
 	if d.mirror != nil && d.mirror.Closed() {
-		return 0, replica.ErrClosed
+		return 0, volumemirror.ErrClosed
 	}
 	return n, err
 }

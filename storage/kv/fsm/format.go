@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/aureole-cloud/aureole/storage/keys"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // FormatVersion is the version of the format that this program writes. A change that older programs cannot read must
@@ -16,7 +17,7 @@ const FormatVersion = 1
 
 var (
 	// ErrNewerFormat means that a newer program has written the store. This program must not change it.
-	ErrNewerFormat = errors.New("store has a newer format than this program knows")
+	ErrNewerFormat = pebbledb.ErrNewerFormat
 	// ErrShardMismatch means that the store has another number of shards than requested.
 	ErrShardMismatch = errors.New("store has another number of shards")
 )

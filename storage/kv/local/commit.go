@@ -74,7 +74,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 	sh.issued.Store(uint64(index))
 	if err := sh.rows.write(b, func() error { return sh.st.db.ApplyNoSyncWait(pb, pebble.Sync) }); err != nil {
 		// Pebble accepts every batch that the machine builds. So its state is unknown after an error.
-		return 0, sh.st.guard.fail("apply", "store", fmt.Errorf("%w: %w", kv.ErrUnknownOutcome, err))
+		return 0, sh.st.guard.Fail("apply", "store", fmt.Errorf("%w: %w", kv.ErrUnknownOutcome, err))
 	}
 	sh.rows.keepCounters(b, index, sh.mu.machine.Counters())
 	sh.tail.append(index, event)
@@ -85,7 +85,7 @@ func (sh *shard) apply(ctx context.Context, pb *pebble.Batch, b *kv.Batch) (kv.I
 // waitSynced waits until the commit with an index is synced.
 func (sh *shard) waitSynced(pb *pebble.Batch, index kv.Index) (kv.Result, error) {
 	err := pb.SyncWait()
-	if failure := sh.st.guard.failure(); failure != nil {
+	if failure := sh.st.guard.Err(); failure != nil {
 		err = failure // the guard may have reported a failed sync as successful
 	}
 	if err != nil {
@@ -150,7 +150,7 @@ func (st *Store) Admit(b *kv.Batch) error {
 		}
 		return err
 	}
-	full := st.guard.waiting.Load() > 0
+	full := st.guard.WaitsForSpace()
 	if !full && (!st.space.low.Load() || frees(b)) {
 		return nil
 	}

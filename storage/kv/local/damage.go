@@ -10,20 +10,20 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // damageLog remembers the damaged tables that reads and compactions have found.
 type damageLog struct {
 	mu    sync.Mutex
-	files map[string]*syncmark.DamageError
+	files map[string]*pebbledb.DamageError
 }
 
-func (l *damageLog) add(e *syncmark.DamageError) (first bool) {
+func (l *damageLog) add(e *pebbledb.DamageError) (first bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.files == nil {
-		l.files = make(map[string]*syncmark.DamageError)
+		l.files = make(map[string]*pebbledb.DamageError)
 	}
 	_, known := l.files[e.Path]
 	l.files[e.Path] = e
@@ -32,14 +32,14 @@ func (l *damageLog) add(e *syncmark.DamageError) (first bool) {
 
 // Damaged returns the files that were found damaged since the store was opened. Their undamaged parts can still be read;
 // reads of other parts return an error. Compactions do not use these files.
-func (st *Store) Damaged() []*syncmark.DamageError {
+func (st *Store) Damaged() []*pebbledb.DamageError {
 	st.damage.mu.Lock()
 	defer st.damage.mu.Unlock()
-	return slices.SortedFunc(maps.Values(st.damage.files), func(a, b *syncmark.DamageError) int { return cmp.Compare(a.Path, b.Path) })
+	return slices.SortedFunc(maps.Values(st.damage.files), func(a, b *pebbledb.DamageError) int { return cmp.Compare(a.Path, b.Path) })
 }
 
 // tableDamage returns the damage that Pebble reports in err; nil if err is another error.
-func tableDamage(err error) *syncmark.DamageError {
+func tableDamage(err error) *pebbledb.DamageError {
 	if err == nil || !pebble.IsCorruptionError(err) {
 		return nil
 	}
@@ -47,7 +47,7 @@ func tableDamage(err error) *syncmark.DamageError {
 	if info == nil {
 		return nil
 	}
-	return &syncmark.DamageError{Path: info.Path, Offset: -1, Reason: firstLine(info.Details)}
+	return &pebbledb.DamageError{Path: info.Path, Offset: -1, Reason: firstLine(info.Details)}
 }
 
 // firstLine returns the text of an error without the details that Pebble adds below it.

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 const damageFolder = "data/kv"
@@ -100,7 +100,7 @@ func TestDamage(t *testing.T) {
 				return
 			}
 			refused++
-			var d *syncmark.DamageError
+			var d *pebbledb.DamageError
 			if !errors.As(err, &d) {
 				t.Errorf("%s of %s: the error names no file: %v", what, name, err)
 			}

@@ -3,26 +3,25 @@ package local
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"runtime"
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/bloom"
 
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // pebbleOptions returns the options for Pebble. They are for small rows next to inline bodies of some KiB, few CPU cores and
 // little memory. The caller must call Unref of the cache after it has opened the store. DESIGN.md, section 1, has
 // measurements.
-func pebbleOptions(cfg *Config, g *guard, changed func(), damage *damageLog) (*pebble.Options, interface{ Unref() }) {
+func pebbleOptions(cfg *Config, g *pebbledb.Guard, changed func(), damage *damageLog) (*pebble.Options, interface{ Unref() }) {
 	cache := pebble.NewCache(cfg.CacheBytes)
 	o := &pebble.Options{
 		Cache:              cache,
 		FS:                 g,
-		FormatMajorVersion: pebble.FormatNewest,
-		Logger:             pebbleLogger{g.log, g},
+		FormatMajorVersion: pebbledb.Format,
+		Logger:             g.Logger(),
 
 		MemTableSize:                cfg.MemTableBytes,
 		MemTableStopWritesThreshold: neverStall * maxMemTables,
@@ -37,7 +36,7 @@ func pebbleOptions(cfg *Config, g *guard, changed func(), damage *damageLog) (*p
 		// compacted.
 		CompactionConcurrencyRange: func() (int, int) { return 1, max(1, runtime.GOMAXPROCS(0)/2) },
 	}
-	o.Experimental.DisableIngestAsFlushable = func() bool { return true } // syncmark knows only the tables of the manifest
+	o.Experimental.DisableIngestAsFlushable = func() bool { return true } // pebbledb knows only the tables of the manifest
 	o.Experimental.L0CompactionConcurrency = 4
 	o.Experimental.CompactionDebtConcurrency = 256 << 20
 	o.ApplyCompressionSettings(func() pebble.DBCompressionSettings { return pebble.DBCompressionFastest })
@@ -47,7 +46,7 @@ func pebbleOptions(cfg *Config, g *guard, changed func(), damage *damageLog) (*p
 		l.IndexBlockSize = 64 << 10
 		l.FilterPolicy = bloom.FilterPolicy(10) // most reads during a PUT are for keys that do not exist
 	}
-	o.EventListener = eventListener(g.log, changed, damage)
+	o.EventListener = eventListener(cfg.Logger, changed, damage)
 	return o, cache
 }
 
@@ -69,33 +68,11 @@ func eventListener(log *slog.Logger, changed func(), damage *damageLog) *pebble.
 		BackgroundError: func(err error) { log.Error("store background error", "err", err) },
 		DataCorruption: func(i pebble.DataCorruptionInfo) {
 			reason := firstLine(i.Details)
-			if damage.add(&syncmark.DamageError{Path: i.Path, Offset: -1, Reason: reason}) {
+			if damage.add(&pebbledb.DamageError{Path: i.Path, Offset: -1, Reason: reason}) {
 				log.Error("store file is damaged: what lies in its damaged part cannot be read; see \"aureole repair\"", "file", i.Path, "err", reason)
 			}
 		},
 	}
 	l.EnsureDefaults(nil)
 	return l
-}
-
-// pebbleLogger is the logger for Pebble.
-type pebbleLogger struct {
-	log   *slog.Logger
-	guard *guard
-}
-
-func (l pebbleLogger) Infof(format string, args ...any) {
-	if l.log.Enabled(context.Background(), slog.LevelDebug) {
-		l.log.Debug("pebble", "msg", fmt.Sprintf(format, args...))
-	}
-}
-
-func (l pebbleLogger) Errorf(format string, args ...any) {
-	l.log.Error("pebble", "msg", fmt.Sprintf(format, args...))
-}
-
-// Fatalf is called when Pebble cannot continue. It makes the store fail, and does not exit the process. Pebble then returns
-// an error to its caller.
-func (l pebbleLogger) Fatalf(format string, args ...any) {
-	_ = l.guard.fail("pebble", "store", fmt.Errorf(format, args...))
 }

@@ -46,7 +46,7 @@ func (st *Store) throttle(ctx context.Context) error {
 		case <-*wait:
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-st.guard.failed:
+		case <-st.guard.Failed():
 			return st.Err()
 		case <-st.closed:
 			return kv.ErrClosed

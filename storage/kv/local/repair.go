@@ -12,7 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // RepairOptions are the options of Repair.
@@ -33,8 +33,8 @@ type LostRange struct {
 // RepairReport is the result of Repair.
 type RepairReport struct {
 	Mended  []string                // files that were repaired without loss
-	Logs    []syncmark.Loss         // commits that the logs have lost
-	Damaged []*syncmark.DamageError // damaged tables
+	Logs    []pebbledb.Loss         // commits that the logs have lost
+	Damaged []*pebbledb.DamageError // damaged tables
 	Lost    []LostRange             // ranges of keys that these tables have lost
 	Rows    int                     // number of rows that can be read
 	Kept    string                  // folder of the damaged store, if it was replaced
@@ -75,7 +75,7 @@ func repairable(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("%w: %w", ErrLocked, err)
 	}
 	st.lock = lock
-	if err := errors.Join(checkPebbleFormat(cfg.FS, cfg.Dir), syncFiles(cfg.FS, cfg.Dir)); err != nil {
+	if err := errors.Join(pebbledb.CheckFormat(cfg.FS, cfg.Dir), pebbledb.SyncFiles(cfg.FS, cfg.Dir)); err != nil {
 		st.abandon()
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func repairable(cfg Config) (*Store, error) {
 
 func (st *Store) repair(o RepairOptions) (*RepairReport, error) {
 	cfg := &st.cfg
-	mended, err := syncmark.Mend(cfg.FS, cfg.Dir, o.Accept, st.log)
+	mended, err := pebbledb.Repair(cfg.FS, cfg.Dir, o.Accept, st.log)
 	if err != nil {
 		return nil, err
 	}
@@ -92,11 +92,11 @@ func (st *Store) repair(o RepairOptions) (*RepairReport, error) {
 	if len(r.Logs) > 0 && !o.Accept {
 		return r, nil // Pebble would stop reading at the damage
 	}
-	st.guard = newGuard(cfg.FS, cfg.Dir, st.log)
+	st.guard = pebbledb.NewGuard(cfg.FS, cfg.Dir, st.log)
 	opts, cache := pebbleOptions(cfg, st.guard, st.pressure.notify, &st.damage)
 	defer cache.Unref()
 	opts.Lock, opts.ReadOnly, opts.DisableConsistencyCheck, opts.ErrorIfNotExists = st.lock, true, true, true
-	if err := setOptionsAside(cfg.FS, cfg.Dir, opts, st.log); err != nil {
+	if err := pebbledb.SetOptionsAside(cfg.FS, cfg.Dir, opts, st.log); err != nil {
 		return r, err
 	}
 	if st.db, err = pebble.Open(cfg.Dir, opts); err != nil {
@@ -158,20 +158,20 @@ func (st *Store) replace(r *RepairReport) error {
 	if err := errors.Join(fsys.Rename(dir, r.Kept), fsys.Rename(fresh, dir)); err != nil {
 		return err
 	}
-	return syncPath(fsys.OpenDir, fsys.PathDir(dir))
+	return pebbledb.SyncDir(fsys, fsys.PathDir(dir))
 }
 
 func (st *Store) copyTo(dir string, highest map[kv.Shard]kv.Index) (err error) {
 	cfg := st.cfg
 	cfg.Dir = dir
-	g := newGuard(cfg.FS, dir, st.log)
+	g := pebbledb.NewGuard(cfg.FS, dir, st.log)
 	opts, cache := pebbleOptions(&cfg, g, func() {}, new(damageLog))
 	defer cache.Unref()
 	db, err := pebble.Open(dir, opts)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, g.failure(), db.Close()) }()
+	defer func() { err = errors.Join(err, g.Err(), db.Close()) }()
 	b := db.NewBatch()
 	_, err = eachReadable(st.db, func(key, value []byte) error {
 		if s, _, ok := fsm.SplitKey(key); ok {

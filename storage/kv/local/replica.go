@@ -50,7 +50,7 @@ func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position ui
 		return 0, readError(refusal)
 	}
 	if err := sh.rows.write(b, func() error { return st.db.Apply(pb, pebble.NoSync) }); err != nil {
-		return 0, st.guard.fail("apply", "store", err)
+		return 0, st.guard.Fail("apply", "store", err)
 	}
 	if refusal != nil {
 		st.conflict.Add(1)
@@ -152,7 +152,7 @@ func (st *Store) Import(ctx context.Context, s kv.Shard, position uint64, next f
 	}
 	m, err := fsm.NewMachine(st.db, s)
 	if err != nil {
-		return st.guard.fail("import", "store", err)
+		return st.guard.Fail("import", "store", err)
 	}
 	sh.mu.machine = m
 	sh.publish(m.Record().Index, heldEvent{lost: true})
@@ -192,4 +192,4 @@ func (st *Store) writeTable(name string, from, end []byte, next func() (key, val
 }
 
 // Fail makes the store refuse all further changes, as after an error of its device.
-func (st *Store) Fail(cause error) { _ = st.guard.fail("stop", "store", cause) }
+func (st *Store) Fail(cause error) { _ = st.guard.Fail("stop", "store", cause) }

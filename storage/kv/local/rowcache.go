@@ -13,7 +13,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
-	"github.com/aureole-cloud/aureole/storage/lookup"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 const (
@@ -148,7 +148,7 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 func (r *cachedReader) fromPebble(key []byte) (stored []byte, closer io.Closer, err error) {
 	expectAbsent := r.lastAbsent.Load()
 	if expectAbsent {
-		stored, closer, err = lookup.Filtered(r.db, key)
+		stored, closer, err = pebbledb.GetFiltered(r.db, key)
 	} else {
 		stored, closer, err = r.db.Get(key)
 	}

@@ -56,7 +56,7 @@ func (sh *shard) await(ctx context.Context, index kv.Index) error {
 		case <-moved:
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-sh.st.guard.failed:
+		case <-sh.st.guard.Failed():
 			return fmt.Errorf("what was read is not durable: %w", sh.st.Err())
 		}
 	}

@@ -35,18 +35,17 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
-	"github.com/aureole-cloud/aureole/storage/compaction"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/fsm"
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 var (
 	// ErrLocked means that the folder is open, in this process or in another one.
 	ErrLocked = errors.New("local: store is in use by another process")
-	// ErrDamaged means that a file of the store has lost durable data. The error is a *syncmark.DamageError. Nothing was
+	// ErrDamaged means that a file of the store has lost durable data. The error is a *pebbledb.DamageError. Nothing was
 	// changed.
-	ErrDamaged = syncmark.ErrDamaged
+	ErrDamaged = pebbledb.ErrDamaged
 	// ErrEmpty means that there is no store, but Config.MustExist requires one.
 	ErrEmpty = errors.New("local: the store is missing")
 	// ErrNewerFormat means that a newer program has written the store.
@@ -61,12 +60,12 @@ type Store struct {
 	log    *slog.Logger
 	db     *pebble.DB
 	lock   *pebble.Lock
-	guard  *guard
-	mark   *syncmark.FS // used by the guard
+	guard  *pebbledb.Guard
+	mark   *pebbledb.MarkedFS // used by the guard
 	shards []*shard
 	rows   *rowCache
 
-	compactions *compaction.Scheduler
+	compactions *pebbledb.Scheduler
 
 	gate     gate          // counts running operations and open views
 	closed   chan struct{} // closed when Close begins
@@ -110,7 +109,7 @@ func Open(cfg Config) (*Store, error) {
 
 func (st *Store) open() error {
 	cfg := &st.cfg
-	if err := makeDir(cfg.FS, cfg.Dir); err != nil {
+	if err := pebbledb.MakeDir(cfg.FS, cfg.Dir); err != nil {
 		return err
 	}
 	lock, err := pebble.LockDirectory(cfg.Dir, cfg.FS)
@@ -121,26 +120,26 @@ func (st *Store) open() error {
 		return fmt.Errorf("%w: %w", ErrLocked, err)
 	}
 	st.lock = lock
-	if err := checkPebbleFormat(cfg.FS, cfg.Dir); err != nil {
+	if err := pebbledb.CheckFormat(cfg.FS, cfg.Dir); err != nil {
 		return err
 	}
-	if err := syncFiles(cfg.FS, cfg.Dir); err != nil {
+	if err := pebbledb.SyncFiles(cfg.FS, cfg.Dir); err != nil {
 		return err
 	}
-	if st.mark, err = syncmark.Open(cfg.FS, cfg.Dir, syncmark.Options{Copy: true, Logger: st.log}); err != nil {
+	if st.mark, err = pebbledb.OpenMarked(cfg.FS, cfg.Dir, pebbledb.MarkOptions{Copy: true, Logger: st.log}); err != nil {
 		return err
 	}
 	if cfg.MustExist && !st.mark.Exists() {
 		return fmt.Errorf("%w: %s", ErrEmpty, cfg.Dir)
 	}
-	st.guard = newGuard(st.mark, cfg.Dir, st.log)
+	st.guard = pebbledb.NewGuard(st.mark, cfg.Dir, st.log)
 	opts, cache := pebbleOptions(cfg, st.guard, st.pressure.notify, &st.damage)
 	defer cache.Unref()
 	opts.Lock = lock
-	if err := setOptionsAside(cfg.FS, cfg.Dir, opts, st.log); err != nil {
+	if err := pebbledb.SetOptionsAside(cfg.FS, cfg.Dir, opts, st.log); err != nil {
 		return err
 	}
-	st.compactions = compaction.NewScheduler()
+	st.compactions = pebbledb.NewScheduler()
 	opts.Experimental.CompactionScheduler = st.compactions
 	if st.db, err = pebble.Open(cfg.Dir, opts); err != nil {
 		return err
@@ -161,13 +160,13 @@ func (st *Store) open() error {
 		}
 	}
 	st.measureSpace()
-	return st.guard.failure()
+	return st.guard.Err()
 }
 
 // abandon releases everything after an error of Open.
 func (st *Store) abandon() {
 	if st.guard != nil {
-		st.guard.release()
+		st.guard.Release()
 	}
 	if st.db != nil {
 		_ = st.db.Close()
@@ -199,7 +198,7 @@ func (st *Store) Shards() int { return len(st.shards) }
 
 // Err returns nil while the store accepts commits. After a failure it returns the cause, which is a kv.ErrFailed.
 func (st *Store) Err() error {
-	if err := st.guard.failure(); err != nil {
+	if err := st.guard.Err(); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrFailed, err)
 	}
 	return nil
@@ -210,7 +209,7 @@ func (st *Store) Err() error {
 func (st *Store) Close() error {
 	if st.gate.shut() {
 		close(st.closed)
-		st.guard.release() // a log write that waits for space returns an error
+		st.guard.Release() // a log write that waits for space returns an error
 		st.tasks.Wait()
 	}
 	timeout := time.NewTimer(st.cfg.CloseTimeout)
@@ -227,7 +226,7 @@ func (st *Store) Close() error {
 // flushLongLog spares the next start the replay of a long log. If the flush fails or takes long, the log still has everything.
 func (st *Store) flushLongLog() {
 	const longLog = 512 << 10
-	if st.guard.failure() != nil || st.space.low.Load() || st.db.Metrics().WAL.Size < longLog {
+	if st.guard.Err() != nil || st.space.low.Load() || st.db.Metrics().WAL.Size < longLog {
 		return
 	}
 	if flushed, err := st.db.AsyncFlush(); err == nil {
@@ -241,7 +240,7 @@ func (st *Store) flushLongLog() {
 func (st *Store) closeFiles() error {
 	st.compactions.Unregister() // Pebble's Close would wait for those that the flush sets off
 	st.flushLongLog()
-	failed := st.guard.failure() != nil
+	failed := st.guard.Err() != nil
 	err := st.db.Close()
 	if failed {
 		err = nil // the error was already reported

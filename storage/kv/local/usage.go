@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // Usage returns figures for metrics. After Close they are all zero.
@@ -72,7 +72,7 @@ func (st *Store) checkpoint(dir string) error {
 		}
 		return err
 	}
-	if err := syncmark.TrimCopy(st.cfg.FS, dir); err != nil {
+	if err := pebbledb.TrimCopy(st.cfg.FS, dir); err != nil {
 		return err
 	}
 	return st.mark.CheckCopy(dir, durable)

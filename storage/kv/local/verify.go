@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/syncmark"
+	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
 // Verify reads all tables of the store and compares the checksums of their blocks. It returns the number of tables and of
@@ -41,7 +41,7 @@ func (st *Store) Verify(ctx context.Context) (tables, damaged int, err error) {
 			tables++
 			if err != nil {
 				damaged++
-				if st.damage.add(&syncmark.DamageError{Path: name, Offset: -1, Reason: firstLine(err)}) {
+				if st.damage.add(&pebbledb.DamageError{Path: name, Offset: -1, Reason: firstLine(err)}) {
 					st.log.Error("store file is damaged", "file", name, "err", firstLine(err))
 				}
 			}

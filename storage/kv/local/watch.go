@@ -200,7 +200,7 @@ func (w *watcher) wait(ctx context.Context) error {
 			return kv.ErrClosed
 		case <-w.sh.st.closed:
 			return kv.ErrClosed
-		case <-w.sh.st.guard.failed:
+		case <-w.sh.st.guard.Failed():
 			return w.sh.st.Err()
 		}
 	}

@@ -1,0 +1,29 @@
+package pebbledb
+
+import (
+	"io"
+
+	"github.com/cockroachdb/pebble/v2"
+)
+
+// GetFiltered returns what db.Get does, and is meant for keys that probably do not exist. In a large database it is
+// three times as fast for an absent key, and up to a quarter slower for a key that exists.
+//
+// DB.Get (v2.1.7) ignores the Bloom filters of the last level, which has most of the data. So it reads a block of rows
+// for each new key, mostly from outside the cache. Only an iterator can be told to use those filters.
+func GetFiltered(db *pebble.DB, key []byte) ([]byte, io.Closer, error) {
+	next := append(key[:len(key):len(key)], 0)
+	it, err := db.NewIter(&pebble.IterOptions{UseL6Filters: true, LowerBound: key, UpperBound: next})
+	if err != nil {
+		return nil, nil, err
+	}
+	if it.SeekPrefixGE(key) { // with the default comparer, the prefix is the whole key
+		if value, err := it.ValueAndErr(); err == nil {
+			return value, it, nil
+		}
+	}
+	if it.Close() != nil { // also the error of the seek or the value
+		return db.Get(key) // it stops at the newest version, so it may not need the table that has failed
+	}
+	return nil, nil, pebble.ErrNotFound
+}

@@ -1,0 +1,177 @@
+package volumemirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+const (
+	answerLimit = 20 * time.Second // for the copy to answer a request
+	recordLimit = 5 * time.Second  // for a change of the record
+	recordPause = time.Second      // after a failure of that, changes fail at once, so that a queue of them ends soon
+)
+
+// ErrClosed is the error of a Set that was closed, or whose files could not be flushed.
+var ErrClosed = errors.New("volumemirror: closed")
+
+// Set changes files and their copy. It is safe for concurrent use, and makes one change at a time.
+type Set struct {
+	files  Files
+	stale  func(context.Context) error
+	closed atomic.Bool
+
+	mu       sync.Mutex
+	link     *peer.Conn // gets every change; nil if there is none
+	equal    bool       // the copy at link was compared in full
+	trusted  bool       // the record may say "in sync"
+	refused  error      // why the record could not be changed
+	retry    time.Time  // when that is tried again
+	frame    peer.Message
+	unsynced int // bytes that Sync has sent since its last flush
+}
+
+// NewSet returns a set that is not connected. stale records that the copy is stale. It must fail if the copy has taken over,
+// and must keep earlier attempts to record "in sync" from taking effect later.
+func NewSet(files Files, stale func(context.Context) error) *Set {
+	return &Set{files: files, stale: stale, trusted: true}
+}
+
+// Write writes at most 32 MiB to a file.
+func (s *Set) Write(ctx context.Context, name string, p []byte, offset int64) error {
+	return s.change(ctx, request{op: opWrite, name: name, offset: offset, data: p})
+}
+
+// Zero punches a hole in a file.
+func (s *Set) Zero(ctx context.Context, name string, offset, length int64) error {
+	return s.change(ctx, request{op: opZero, name: name, offset: offset, length: length})
+}
+
+// Flush makes the changes of a file durable.
+func (s *Set) Flush(ctx context.Context, name string) error {
+	return s.change(ctx, request{op: opFlush, name: name})
+}
+
+// Put makes a file of at most 32 MiB, atomically and durably.
+func (s *Set) Put(ctx context.Context, name string, data []byte) error {
+	return s.change(ctx, request{op: opPut, name: name, data: data})
+}
+
+// Remove removes a file, durably. It is no error if there is none.
+func (s *Set) Remove(ctx context.Context, name string) error {
+	return s.change(ctx, request{op: opRemove, name: name})
+}
+
+// InSync waits for the change that is under way, and reports whether a copy in sync is connected and answers.
+func (s *Set) InSync() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.equal {
+		return false
+	}
+	_, err := s.ask(request{op: opPing})
+	return err == nil
+}
+
+// Close waits for the change that is under way, and makes all others fail. The record stays as it is.
+func (s *Set) Close() {
+	s.closed.Store(true)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.disconnect()
+}
+
+// Closed reports whether the set is closed. The files may then be changed by others.
+func (s *Set) Closed() bool { return s.closed.Load() }
+
+func (s *Set) locked(ctx context.Context, f func() error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.Closed() {
+		return ErrClosed
+	}
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return f()
+}
+
+// change changes the copy first, so that nobody reads here what a copy in sync lacks. Flushes run side by side.
+func (s *Set) change(ctx context.Context, r request) error {
+	return s.locked(ctx, func() (err error) {
+		var forwarded error
+		if r.op == opFlush {
+			var both sync.WaitGroup
+			both.Go(func() { forwarded = s.forward(ctx, r) })
+			if _, err = s.files.do(r); errors.Is(err, errFlush) {
+				s.closed.Store(true) // the next flush would succeed without the data
+			}
+			both.Wait()
+		} else if forwarded = s.forward(ctx, r); forwarded == nil {
+			_, err = s.files.do(r)
+		}
+		if err != nil {
+			s.disconnect() // the two differ
+		}
+		return errors.Join(forwarded, err)
+	})
+}
+
+// forward returns nil once the copy has a change or is recorded as stale.
+func (s *Set) forward(ctx context.Context, r request) error {
+	if !s.equal {
+		if err := s.distrust(ctx); err != nil || s.link == nil {
+			return err
+		}
+	}
+	if _, err := s.ask(r); err != nil {
+		return s.distrust(ctx)
+	}
+	return nil
+}
+
+// distrust makes sure that the record says "stale".
+func (s *Set) distrust(ctx context.Context) error {
+	if !s.trusted {
+		return nil
+	}
+	if time.Now().Before(s.retry) {
+		return s.refused
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordLimit)
+	defer cancel()
+	if err := s.stale(ctx); err != nil {
+		s.refused, s.retry = fmt.Errorf("volumemirror: record the copy as stale: %w", err), time.Now().Add(recordPause)
+		return s.refused
+	}
+	s.trusted = false
+	return nil
+}
+
+// ask sends a request to the copy, and disconnects it after an error.
+func (s *Set) ask(r request) (answer []byte, err error) {
+	defer s.link.Expect(answerLimit)()
+	s.frame = r.append(s.frame[:0])
+	if err = s.link.Send(s.frame); err == nil {
+		answer, err = s.link.Receive(nil)
+	}
+	if cap(s.frame) > 2*stretchSize {
+		s.frame = nil
+	}
+	if err != nil {
+		s.disconnect()
+	}
+	return answer, err
+}
+
+func (s *Set) disconnect() {
+	if s.link != nil {
+		s.link.Close()
+	}
+	s.link, s.equal = nil, false
+}

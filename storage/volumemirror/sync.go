@@ -1,0 +1,161 @@
+package volumemirror
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// flushEvery is how many bytes Sync sends before it flushes them, so that no flush takes long.
+const flushEvery = 16 << 20
+
+var errDisconnected = errors.New("volumemirror: the copy was disconnected")
+
+// Sync makes the copy at the other end of c, which calls [Files.Serve], equal to the files and durable, while changes go on.
+// Only blocks that differ are sent. Then it calls inSync to record that. The set keeps c, and closes it. The content of the files
+// named in equal is not compared if the copy has them in their size.
+func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync func(context.Context) error) error {
+	if err := s.connect(ctx, c); err != nil {
+		c.Close()
+		return err
+	}
+	step := func(f func() error) error {
+		return s.locked(ctx, func() error {
+			if s.link != c {
+				return errDisconnected
+			}
+			return f()
+		})
+	}
+	var sizes, had map[string]int64
+	err := step(func() (err error) {
+		sizes, had, err = s.mendSizes(ctx)
+		return err
+	})
+	data := make([]byte, stretchSize)
+	for name, size := range sizes {
+		if had[name] == size && slices.Contains(equal, name) {
+			continue
+		}
+		for at := int64(0); at < size && err == nil; {
+			err = step(func() (err error) {
+				at, err = s.mendStretch(ctx, name, data, at, size)
+				return err
+			})
+		}
+	}
+	if err == nil {
+		err = step(func() error { return s.trust(ctx, inSync) })
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil && s.link == c {
+		s.disconnect()
+	}
+	return err
+}
+
+func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
+	done := c.Expect(answerLimit)
+	_, err := c.Receive(nil)
+	if done(); err != nil {
+		return err
+	}
+	return s.locked(ctx, func() error {
+		s.disconnect()
+		s.link = c
+		return nil
+	})
+}
+
+// mend changes only the copy.
+func (s *Set) mend(ctx context.Context, r request) error {
+	if err := s.distrust(ctx); err != nil {
+		return err
+	}
+	_, err := s.ask(r)
+	if s.unsynced += len(r.data); err == nil && s.unsynced >= flushEvery {
+		_, err = s.ask(request{op: opFlush, name: r.name})
+	}
+	s.unsynced %= flushEvery
+	return err
+}
+
+// mendSizes gives the copy the same names and sizes, and returns them and those that it had.
+func (s *Set) mendSizes(ctx context.Context) (mine, theirs map[string]int64, err error) {
+	if mine, err = s.files.sizes(); err != nil {
+		return nil, nil, err
+	}
+	list, err := s.ask(request{op: opList})
+	theirs = map[string]int64{}
+	for d := (peer.Decoder{Rest: list}); len(d.Rest) > 0; err = d.Err {
+		name := string(d.Bytes())
+		theirs[name] = int64(d.Uint())
+	}
+	for name := range theirs {
+		if _, ok := mine[name]; !ok && err == nil {
+			err = s.mend(ctx, request{op: opRemove, name: name})
+		}
+	}
+	for name, size := range mine {
+		if have, ok := theirs[name]; (!ok || have != size) && err == nil {
+			err = s.mend(ctx, request{op: opResize, name: name, length: size})
+		}
+	}
+	return mine, theirs, err
+}
+
+// mendStretch sends the blocks of a stretch that differ, and returns the offset of the next one in which either has data.
+func (s *Set) mendStretch(ctx context.Context, name string, data []byte, offset, size int64) (int64, error) {
+	n, next, err := readStretch(filepath.Join(s.files.Dir, name), data, offset)
+	if errors.Is(err, fs.ErrNotExist) { // removed meanwhile
+		return size, nil
+	} else if err != nil {
+		return 0, err
+	}
+	answer, err := s.ask(request{op: opSums, name: name, offset: offset})
+	if err != nil {
+		return 0, err
+	}
+	d := peer.Decoder{Rest: answer}
+	next = min(next, int64(d.Uint()))
+	mine, theirs := sums(data), d.Bytes()
+	if len(theirs) != len(mine) || next < offset+stretchSize {
+		return 0, peer.ErrMalformed
+	}
+	for at := 0; at < n && err == nil; at += blockSize {
+		block, sum := data[at:min(at+blockSize, n)], at/blockSize*sha256.Size
+		switch {
+		case bytes.Equal(mine[sum:][:sha256.Size], theirs[sum:][:sha256.Size]):
+		case bytes.Count(block, []byte{0}) == len(block):
+			err = s.mend(ctx, request{op: opZero, name: name, offset: offset + int64(at), length: int64(len(block))})
+		default:
+			err = s.mend(ctx, request{op: opWrite, name: name, offset: offset + int64(at), data: block})
+		}
+	}
+	return next - next%blockSize, err
+}
+
+// trust flushes a copy that is equal, and records it as in sync.
+func (s *Set) trust(ctx context.Context, inSync func(context.Context) error) error {
+	sizes, err := s.files.sizes()
+	if err != nil {
+		return err
+	}
+	sizes[""] = 0 // the folder
+	for name := range sizes {
+		if _, err := s.ask(request{op: opFlush, name: name}); err != nil {
+			return err
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, recordLimit)
+	defer cancel()
+	s.equal, s.trusted = true, true // also after an error: the record may have changed
+	return inSync(ctx)
+}
