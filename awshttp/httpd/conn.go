@@ -8,8 +8,6 @@ import (
 	"os"
 	"sync/atomic"
 	"time"
-
-	"github.com/aureole-cloud/aureole/storage/socket"
 )
 
 // conn is a connection whose deadlines are extended as long as the client makes progress.
@@ -21,7 +19,6 @@ import (
 // One goroutine reads and writes. Close may be called from another.
 type conn struct {
 	net.Conn
-	socket io.ReadWriter // of Conn
 	l      *listener
 	client netip.Addr // the address to which it is counted
 	held   atomic.Int64
@@ -33,7 +30,6 @@ type conn struct {
 	sinceMove            int       // bytes of the body since readLimit was last extended
 	bodyEnd              time.Time // deadline for the whole body; zero means none
 
-	body   int   // length of the response's body until its header is written; 0 if it is unknown
 	sent   int64 // bytes of the response that were copied to the socket
 	fitted bool  // fitBuffer was called, or is not needed
 
@@ -107,7 +103,7 @@ func (c *conn) release() {
 
 func (c *conn) Read(p []byte) (int, error) {
 	for {
-		n, err := c.socket.Read(p)
+		n, err := c.Conn.Read(p)
 		if n > 0 && c.inBody {
 			if c.sinceMove += n; c.sinceMove >= c.l.limits.MinProgress {
 				c.moved()
@@ -142,16 +138,9 @@ func (c *conn) Write(p []byte) (int, error) {
 	if !c.fitted && c.sent >= fitAfter {
 		c.fitBuffer()
 	}
-	// fasthttp writes the header and the beginning of a long body first. In a packet of their own they would cost both sides
-	// another pass through TCP, and wake the client twice.
-	write := io.Writer.Write
-	if len(p) <= c.body {
-		write = socket.WriteMore
-	}
-	c.body = 0
 	written := 0
 	for {
-		n, err := write(c.socket, p[written:])
+		n, err := c.Conn.Write(p[written:])
 		written += n
 		c.sent += int64(n)
 		if n == 0 || err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {

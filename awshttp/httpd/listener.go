@@ -6,8 +6,6 @@ import (
 	"net"
 	"sync"
 	"time"
-
-	"github.com/aureole-cloud/aureole/storage/socket"
 )
 
 // listener accepts connections as conns and refuses those that exceed a limit. If Accept fails temporarily, for example
@@ -29,7 +27,6 @@ type listener struct {
 }
 
 func newListener(ln net.Listener, limits *Limits, clients *Clients, busy []byte, log *slog.Logger) *listener {
-	preferReno(ln)
 	l := &listener{Listener: ln, limits: limits, clients: clients, busy: busy, log: log, stop: make(chan struct{})}
 	l.mu.conns = make(map[*conn]struct{})
 	return l
@@ -52,7 +49,7 @@ func (l *listener) Accept() (net.Conn, error) {
 			delay = min(2*delay, time.Second)
 			continue
 		}
-		c := &conn{Conn: nc, socket: socket.New(nc), l: l, client: l.clients.client(nc), fitted: !l.plain}
+		c := &conn{Conn: nc, l: l, client: l.clients.client(nc), fitted: !l.plain}
 		if l.clients.conns.take(c.client, 1) {
 			l.remember(c)
 			return c, nil

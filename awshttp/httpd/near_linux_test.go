@@ -44,13 +44,6 @@ func TestSendBufferOfANearClient(t *testing.T) {
 		}
 		return n
 	}
-	var control string
-	if raw, err := nc.(*conn).Conn.(*net.TCPConn).SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { control, _ = unix.GetsockoptString(int(fd), unix.IPPROTO_TCP, unix.TCP_CONGESTION) })
-	}
-	if control != "reno" {
-		t.Errorf("congestion control %q, want reno", control)
-	}
 	const piece = 128 << 10
 	send := func(n int) {
 		t.Helper()

@@ -206,17 +206,10 @@ func (s *Server) expect(ctx *fasthttp.RequestCtx) int {
 	return status
 }
 
-// afterHandler tells a connection how long the response is, and marks it if fasthttp may close it because too much of the
-// request's body is unread.
+// afterHandler marks a connection if fasthttp may close it because too much of the request's body is unread.
 func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 	c := connOf(ctx)
-	if c == nil {
-		return
-	}
-	if c.l.plain {
-		c.body = bodyLength(ctx)
-	}
-	if ctx.RequestBodyStream() == nil {
+	if c == nil || ctx.RequestBodyStream() == nil {
 		return
 	}
 	// fasthttp reads and drops a little of the rest and keeps the connection, or closes it. Which of the two is not known
@@ -224,18 +217,6 @@ func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 	c.unread.Store(ctx.Response.StatusCode() >= fasthttp.StatusBadRequest)
 	if !c.inBody {
 		c.startBody()
-	}
-}
-
-// bodyLength returns the length of the body that will be sent, or 0 if it is unknown.
-func bodyLength(ctx *fasthttp.RequestCtx) int {
-	switch res := &ctx.Response; {
-	case ctx.IsHead(), res.SkipBody, res.StatusCode() == fasthttp.StatusNoContent, res.StatusCode() == fasthttp.StatusNotModified:
-		return 0
-	case res.IsBodyStream():
-		return max(res.Header.ContentLength(), 0)
-	default:
-		return len(res.Body())
 	}
 }
 

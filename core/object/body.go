@@ -36,7 +36,7 @@ func (bs *bodyStore) openBody(ctx context.Context, b *bucket, key string, r *rec
 	case r.Is(rows.FlagInRecord):
 		return openInline(r, r.Detail.Body, data, offset, length)
 	case r.Is(rows.FlagInline):
-		v, err := kv.Peek(ctx, bs.kv, b.shards.Of(key), rows.BodyKey(b.ID, key, r.ID))
+		v, err := bs.kv.Get(ctx, b.shards.Of(key), rows.BodyKey(b.ID, key, r.ID))
 		if errors.Is(err, kv.ErrNotFound) {
 			return nil, errMoved
 		} else if err != nil {

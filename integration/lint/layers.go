@@ -15,7 +15,7 @@ var layers = map[string][]string{
 	"ec2api": {"ec2api/...", "awshttp/...", "core/..."},
 	"awsapi": {"awsapi/...", "awshttp/...", "core/..."},
 	// Shared by the front ends: the HTTP server, signatures, and the Query protocol.
-	"awshttp": {"awshttp/...", "core/errs", "core/iam", "core/sigv4", "storage/socket"},
+	"awshttp": {"awshttp/...", "core/errs", "core/iam", "core/sigv4"},
 
 	"core/errs":         {},
 	"core/ids":          {"core/errs"},
@@ -96,8 +96,7 @@ var layers = map[string][]string{
 	"storage/kv/kvtest":           {"integration/testutil", "storage/keys", "storage/kv"},
 	"storage/kv/replicated":       {"storage/kv", "storage/kv/fsm", "storage/kv/local", "storage/peer"},
 	"storage/kv/remote":           {"storage/kv", "storage/kv/replicated", "storage/peer"},
-	"storage/socket":              {},
-	"storage/peer":                {"storage/peer", "storage/socket"},
+	"storage/peer":                {"storage/peer"},
 	"storage/cluster":             {"storage/kv", "storage/kv/local", "storage/kv/remote", "storage/kv/replicated", "storage/peer"},
 	"storage/blobpool/remote":     {"storage/blob", "storage/blobpool", "storage/blobref", "storage/peer"},
 	"storage/volumemirror":        {"storage/peer"},

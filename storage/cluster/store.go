@@ -86,10 +86,6 @@ func (s *Store) Get(ctx context.Context, shard kv.Shard, key []byte) (kv.Value, 
 	return s.current().Get(ctx, shard, key)
 }
 
-// Peek implements kv.Peeker.
-func (s *Store) Peek(ctx context.Context, shard kv.Shard, key []byte) (kv.Value, error) {
-	return kv.Peek(ctx, s.current(), shard, key)
-}
 
 // View implements kv.Store.
 func (s *Store) View(ctx context.Context, shard kv.Shard) (kv.View, error) {

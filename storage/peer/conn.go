@@ -10,8 +10,6 @@ import (
 	"slices"
 	"sync"
 	"time"
-
-	"github.com/aureole-cloud/aureole/storage/socket"
 )
 
 // A frame is its kind (1 byte), the length of its payload (4 bytes, big endian) and the payload. The kind of the first
@@ -48,7 +46,6 @@ type Conn struct {
 // corked is below TLS, and gives the records of a large frame few system calls.
 type corked struct {
 	net.Conn
-	socket  io.ReadWriter
 	pending []byte // gathers what is written, unless it is nil
 
 	ahead  *frameBuffer // takes what is read, unless it is nil
@@ -58,10 +55,10 @@ type corked struct {
 func (c *corked) Read(p []byte) (int, error) {
 	if len(c.unread) == 0 {
 		if c.ahead == nil {
-			return c.socket.Read(p)
+			return c.Conn.Read(p)
 		}
 		c.ahead.sealed = slices.Grow(c.ahead.sealed[:0], aheadLen)
-		n, err := c.socket.Read(c.ahead.sealed[:aheadLen])
+		n, err := c.Conn.Read(c.ahead.sealed[:aheadLen])
 		if n == 0 {
 			return 0, err
 		}
@@ -74,7 +71,7 @@ func (c *corked) Read(p []byte) (int, error) {
 
 func (c *corked) Write(p []byte) (int, error) {
 	if c.pending == nil {
-		return c.socket.Write(p)
+		return c.Conn.Write(p)
 	}
 	if c.pending = append(c.pending, p...); len(c.pending) > corkLen+recordLen {
 		return len(p), c.flush()
@@ -86,7 +83,7 @@ func (c *corked) flush() error {
 	if len(c.pending) == 0 {
 		return nil
 	}
-	_, err := c.socket.Write(c.pending)
+	_, err := c.Conn.Write(c.pending)
 	c.pending = c.pending[:0]
 	return err
 }
@@ -94,7 +91,7 @@ func (c *corked) flush() error {
 type frameBuffer struct{ plain, sealed []byte }
 
 func newConn(raw net.Conn, buffers *sync.Pool, side func(net.Conn, *tls.Config) *tls.Conn, cfg *tls.Config) *Conn {
-	c := &Conn{raw: corked{Conn: raw, socket: socket.New(raw)}, buffers: buffers, limit: MaxFrame}
+	c := &Conn{raw: corked{Conn: raw}, buffers: buffers, limit: MaxFrame}
 	c.tls = side(&c.raw, cfg)
 	return c
 }

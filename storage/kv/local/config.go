@@ -23,8 +23,7 @@ type Config struct {
 
 	// CacheBytes is the memory for table blocks and memtables together, because Pebble counts memtables as part of the
 	// cache. Under load there are two to four memtables. So it should be at least four times MemTableBytes; otherwise
-	// nothing is left for blocks when the load is high. The row cache takes up to an eighth of it in addition for small
-	// rows. Large rows that are read often take up to half of it from the blocks.
+	// nothing is left for blocks when the load is high. The row cache takes up to an eighth of it in addition.
 	CacheBytes    int64
 	MemTableBytes uint64 // size of a memtable; commits wait if four are full and not flushed yet
 

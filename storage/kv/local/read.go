@@ -13,15 +13,6 @@ import (
 
 // Get returns the value of a key. If the value is not durable yet, it waits until it is.
 func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
-	return st.read(ctx, s, key, false)
-}
-
-// Peek implements kv.Peeker.
-func (st *Store) Peek(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
-	return st.read(ctx, s, key, true)
-}
-
-func (st *Store) read(ctx context.Context, s kv.Shard, key []byte, share bool) (kv.Value, error) {
 	sh, err := st.enter(s)
 	if err != nil {
 		return kv.Value{}, err
@@ -30,7 +21,7 @@ func (st *Store) read(ctx context.Context, s kv.Shard, key []byte, share bool) (
 	if err := ctx.Err(); err != nil {
 		return kv.Value{}, err
 	}
-	v, err := get(&sh.rows, s, key, share)
+	v, err := get(&sh.rows, s, key)
 	switch {
 	case err == nil:
 		if !sh.durable.reached(v.Revision) {
@@ -49,8 +40,8 @@ func (st *Store) read(ctx context.Context, s kv.Shard, key []byte, share bool) (
 	return v, nil
 }
 
-// get returns the value of a user's key from Pebble or a snapshot. If share is set, its data may belong to the row cache.
-func get(r fsm.Reader, s kv.Shard, key []byte, share bool) (kv.Value, error) {
+// get returns the value of a user's key from Pebble or a snapshot.
+func get(r fsm.Reader, s kv.Shard, key []byte) (kv.Value, error) {
 	buf := make([]byte, 0, fsm.PrefixLen+len(key))
 	stored, closer, err := r.Get(fsm.AppendKey(buf, s, key))
 	if err == pebble.ErrNotFound { // a comparison is enough, because Pebble never wraps this error, and this path must be fast
@@ -60,9 +51,7 @@ func get(r fsm.Reader, s kv.Shard, key []byte, share bool) (kv.Value, error) {
 		return kv.Value{}, readError(err)
 	}
 	rev, data, err := fsm.Split(stored)
-	if _, cached := closer.(nopCloser); !cached || !share {
-		data = bytes.Clone(data)
-	}
+	data = bytes.Clone(data)
 	if cerr := closer.Close(); err == nil {
 		err = cerr
 	}

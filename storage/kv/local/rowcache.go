@@ -22,19 +22,17 @@ const (
 	cachePerSet  = 16 << 10 // bytes of Config.CacheBytes for each set; full sets take an eighth of that
 )
 
-// rowCache holds small rows that were read lately, large ones that are read often, and keys that were not found. A read
+// rowCache holds small rows that were read lately, and keys that were not found. A read
 // from Pebble searches every memtable and level, even if all blocks are cached.
 type rowCache struct {
-	seed  maphash.Seed
-	sets  []rowSet
-	large largeRows
+	seed maphash.Seed
+	sets []rowSet
 }
 
 // rowSet holds the rows whose keys have the same hash modulo the number of sets.
 type rowSet struct {
 	sync.Mutex
-	small, large rowList
-	missed       atomic.Uint32 // hash of the last large row that was read from Pebble
+	rows rowList
 }
 
 // rowList has rows in the order of their use. The last one was used longest ago.
@@ -44,16 +42,11 @@ type cachedRow struct {
 	data   []byte // the key, then the stored value if the key exists; never modified
 	hash   uint32
 	keyLen uint16
-	used   bool   // read since the last sweep
 	readAt uint64 // cachedReader.writes when the row was read
 }
 
-// newRowCache returns a row cache. reserve is the method of Pebble's block cache.
-func newRowCache(cfg *Config, reserve func(n int) func()) *rowCache {
-	return &rowCache{
-		seed: maphash.MakeSeed(), sets: make([]rowSet, cfg.CacheBytes/cachePerSet),
-		large: largeRows{limit: largeRowBytes(cfg), reserve: reserve},
-	}
+func newRowCache(cacheBytes int64) *rowCache {
+	return &rowCache{seed: maphash.MakeSeed(), sets: make([]rowSet, cacheBytes/cachePerSet)}
 }
 
 // locate returns the set of a key, and the hash that its row has there.
@@ -78,24 +71,20 @@ func (l *rowList) promote(i int, r cachedRow) {
 	l[0] = r
 }
 
-// add makes r the first row. It returns the one that it drops: that with the same key, or else the last.
-func (l *rowList) add(key []byte, r cachedRow) cachedRow {
+// add makes r the first row. It drops the row with the same key, or else the last row.
+func (l *rowList) add(key []byte, r cachedRow) {
 	i := l.index(key, r.hash)
 	if i < 0 {
 		i = rowsPerSet - 1
 	}
-	dropped := l[i]
 	l.promote(i, r)
-	return dropped
 }
 
-// remove drops the row at position i and returns it. It does nothing if i is -1.
-func (l *rowList) remove(i int) (dropped cachedRow) {
-	if i >= 0 {
-		dropped = l[i]
+// remove drops the row of a key, if there is one.
+func (l *rowList) remove(key []byte, hash uint32) {
+	if i := l.index(key, hash); i >= 0 {
 		_ = slices.Delete(l[:], i, i+1) // leaves the last position empty
 	}
-	return dropped
 }
 
 // cachedReader reads the user's keys of one shard through the row cache. It always returns what Pebble would: a write
@@ -132,14 +121,8 @@ func (r *cachedReader) Get(key []byte) ([]byte, io.Closer, error) {
 	}
 	before := r.writes.Load()
 	stored, closer, err := r.fromPebble(key)
-	row := cachedRow{hash: hash, keyLen: uint16(len(key)), readAt: before}
-	switch size := len(key) + len(stored); {
-	case err != pebble.ErrNotFound && (err != nil || len(stored) == 0):
-	case size <= maxCachedRow:
-		row.data = slices.Concat(key, stored)
-		r.add(set, key, row)
-	case size <= maxLargeRow && r.shard != kv.Control: // large rows of that shard are mostly read to be changed
-		r.addLarge(set, key, stored, row)
+	if known := err == pebble.ErrNotFound || err == nil && len(stored) > 0; known && len(key)+len(stored) <= maxCachedRow {
+		r.add(set, key, cachedRow{data: slices.Concat(key, stored), hash: hash, keyLen: uint16(len(key)), readAt: before})
 	}
 	return stored, closer, err
 }
@@ -165,27 +148,19 @@ func (r *cachedReader) fromPebble(key []byte) (stored []byte, closer io.Closer, 
 func (r *cachedReader) lookup(set *rowSet, key []byte, hash uint32) (stored []byte, ok bool) {
 	set.Lock()
 	defer set.Unlock()
-	for _, l := range [...]*rowList{&set.small, &set.large} {
-		if i := l.index(key, hash); i >= 0 && l[i].readAt >= r.cleared.Load() {
-			l[i].used = true
-			l.promote(i, l[i])
-			return l[0].data[len(key):], true
-		}
+	if i := set.rows.index(key, hash); i >= 0 && set.rows[i].readAt >= r.cleared.Load() {
+		set.rows.promote(i, set.rows[i])
+		return set.rows[0].data[len(key):], true
 	}
 	return nil, false
 }
 
-// current reports whether no write has overlapped the read of a row. The caller must hold the lock of its set.
-func (r *cachedReader) current(row cachedRow) bool {
-	return row.readAt%2 == 0 && row.readAt == r.writes.Load()
-}
-
-// add adds a small row, unless a write has overlapped its read.
+// add adds a row, unless a write has overlapped its read.
 func (r *cachedReader) add(set *rowSet, key []byte, row cachedRow) {
 	set.Lock()
 	defer set.Unlock()
-	if r.current(row) {
-		set.small.add(key, row)
+	if row.readAt%2 == 0 && row.readAt == r.writes.Load() {
+		set.rows.add(key, row)
 	}
 }
 
@@ -210,10 +185,7 @@ func (r *cachedReader) write(b *kv.Batch, apply func() error) error {
 		r.key = fsm.AppendKey(r.key[:0], r.shard, b.Ops[i].Key)
 		set, hash := r.cache.locate(r.key)
 		set.Lock()
-		set.small.remove(set.small.index(r.key, hash))
-		if at := set.large.index(r.key, hash); at >= 0 {
-			r.cache.large.bytes.Add(-int64(cap(set.large.remove(at).data)))
-		}
+		set.rows.remove(r.key, hash)
 		set.Unlock()
 	}
 	return apply()

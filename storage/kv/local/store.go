@@ -103,7 +103,6 @@ func Open(cfg Config) (*Store, error) {
 	st.tasks.Add(2)
 	go st.watchSpace()
 	go st.watchPressure()
-	st.tasks.Go(st.sweepRows)
 	return st, nil
 }
 
@@ -153,7 +152,7 @@ func (st *Store) open() error {
 		return err
 	}
 	st.shards = make([]*shard, format.Shards)
-	st.rows = newRowCache(cfg, opts.Cache.Reserve)
+	st.rows = newRowCache(cfg.CacheBytes)
 	for i := range st.shards {
 		if st.shards[i], err = newShard(st, kv.Shard(i), st.rows); err != nil {
 			return err

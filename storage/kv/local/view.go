@@ -64,7 +64,7 @@ func (v *view) Get(key []byte) (kv.Value, error) {
 	if value, ok := v.rows.unchangedSince(v.index, stored); ok {
 		return value, nil
 	}
-	return get(v.snap, v.shard, key, false)
+	return get(v.snap, v.shard, key)
 }
 
 func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
