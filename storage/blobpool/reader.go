@@ -31,6 +31,9 @@ type Reader struct {
 // Open opens a blob. The opened replica may turn out to be damaged later. So reads may return all errors that Open can
 // return.
 func (p *Pool) Open(ctx context.Context, ref blobref.Ref) (*Reader, error) {
+	if err := ref.Layout.Validate(); err != nil {
+		return nil, fmt.Errorf("blobpool: open %s: %w", ref.ID, err)
+	}
 	r := &Reader{p: p, ref: ref}
 	if err := r.next(ctx); err != nil {
 		return nil, err

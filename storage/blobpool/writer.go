@@ -42,6 +42,9 @@ func (p *Pool) Create(ctx context.Context, partition blobref.Partition, size int
 
 // CreateAs is like Create, but for a blob that already has an ID, such as one from a backup.
 func (p *Pool) CreateAs(ctx context.Context, ref blobref.Ref, owner blobref.BackRef) (*Writer, error) {
+	if err := ref.Layout.Validate(); err != nil {
+		return nil, fmt.Errorf("blobpool: create %s: %w", ref.ID, err)
+	}
 	if ref.Size < 0 || ref.Size > MaxBlob {
 		return nil, fmt.Errorf("%w: %d bytes: at most %d", ErrTooLarge, ref.Size, MaxBlob)
 	}

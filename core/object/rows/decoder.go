@@ -119,10 +119,10 @@ func (r *Decoder) id() (id VersionID) {
 	return id
 }
 
-// appendRef appends an encoded reference to a blob: ID, partition and size.
+// appendRef appends an encoded reference to a blob: ID, partition with layout, and size.
 func appendRef(b []byte, ref blobref.Ref) []byte {
 	b = append(b, ref.ID[:]...)
-	b = binary.AppendUvarint(b, uint64(ref.Partition))
+	b = binary.AppendUvarint(b, ref.Placement())
 	return binary.AppendUvarint(b, uint64(ref.Size))
 }
 
@@ -131,11 +131,10 @@ const minRef = 16 + 1 + 1
 
 func (r *Decoder) ref() (ref blobref.Ref) {
 	copy(ref.ID[:], r.Bytes(len(ref.ID)))
-	p := r.uvarint()
-	if p > 1<<32-1 {
-		r.Fail("partition out of range")
+	var err error
+	if ref.Partition, ref.Layout, err = blobref.ParsePlacement(r.uvarint()); err != nil {
+		r.Fail(err.Error())
 	}
-	ref.Partition = blobref.Partition(p)
 	ref.Size = r.size()
 	return ref
 }
