@@ -10,6 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
+// methodServers tells a compute-only node the addresses of the nodes that have the store.
+const methodServers peer.Method = 14
+
 // A compute-only member is in no Raft group. It talks to the members that have the store, and to other compute-only members
 // only when there is work. Its own store has only a copy of the roster, by which it finds the others after a restart.
 
@@ -20,7 +23,7 @@ func (n *Node) startRemote(seeds []string) {
 	if last, err := ReadRoster(n.life, n.store.Store); err == nil && len(last.Members) > 0 {
 		n.adopt(last)
 	}
-	n.Handle(peer.Servers, n.serveServers)
+	n.Handle(methodServers, n.serveServers)
 }
 
 // Up reports whether a member answers. Of other compute-only members, which it does not ping, such a member knows that from
@@ -45,7 +48,7 @@ func (n *Node) TellServers(ctx context.Context, id string) error {
 	n.refreshing.Lock()
 	request, _ := json.Marshal(servers{n.revision, n.Roster().Storing()}) // cannot fail
 	n.refreshing.Unlock()
-	_, err := n.Call(ctx, id, peer.Servers, request)
+	_, err := n.Call(ctx, id, methodServers, request)
 	return err
 }
 

@@ -19,6 +19,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"net"
 	"slices"
 	"sync"
@@ -26,25 +27,23 @@ import (
 	"time"
 )
 
-// Method says what a call asks for. The numbers are part of the protocol.
+// Method selects the handler of a call. The packages that make calls declare their own methods. The numbers are part
+// of the protocol between nodes: storage/DESIGN.md lists those that are taken, and a number is never reused.
 type Method byte
 
-// The methods.
+// The methods of this package. The numbers 0 and 1 are the kinds of frames within a call.
 const (
-	ping    Method = 2
-	Join    Method = 3  // admission of a new member
-	Store   Method = 4  // the replicated store
-	Devices Method = 5  // blobs
-	Status  Method = 6  // what a member says about itself
-	Console Method = 7  // the console of an instance
-	Display Method = 8  // a screenshot of an instance
-	Folder  Method = 9  // the console and saved memory of an instance that moves
-	Copy    Method = 10 // the copy of a volume
-	Migrate Method = 11 // a running machine
-	Records Method = 12 // the store, for a member without a replica
-	Command Method = 13 // a command for the cluster, from such a member
-	Servers Method = 14 // tells such a member the addresses of those that have the store
-	methods        = 15
+	ping Method = 2
+	// Join is the only method that a client may call without the secret of the cluster.
+	Join Method = 3
+
+	Status  Method = 6
+	Console Method = 7
+	Display Method = 8
+	Folder  Method = 9
+	Copy    Method = 10
+	Migrate Method = 11
+	Command Method = 13
 )
 
 // Pings says how closely a node watches a member.
@@ -92,7 +91,7 @@ type Config struct {
 type Node struct {
 	cfg       Config
 	identity  *identity
-	handlers  [methods]atomic.Pointer[Handler]
+	handlers  [math.MaxUint8 + 1]atomic.Pointer[Handler]
 	removed   atomic.Pointer[[]string]
 	pings     atomic.Pointer[map[string]Pings]
 	expelled  atomic.Bool
@@ -284,7 +283,7 @@ func (n *Node) answer(c *Conn, m Method, request []byte) ([]byte, error) {
 		return nil, errors.New("only members may call this")
 	case slices.Contains(*n.removed.Load(), c.member):
 		return nil, ErrRemoved
-	case m >= methods || n.handlers[m].Load() == nil:
+	case n.handlers[m].Load() == nil:
 		return nil, fmt.Errorf("method %d is not served", m)
 	}
 	return (*n.handlers[m].Load())(n.life, c, request)

@@ -18,6 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
 )
 
+// echo is the method that these tests call.
+const echo peer.Method = 200
+
 // start returns a node that answers with the caller's id and the request, and its address.
 func start(t *testing.T, id, secret string) (*peer.Node, string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -29,7 +32,7 @@ func start(t *testing.T, id, secret string) (*peer.Node, string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(n.Close)
-	for _, m := range []peer.Method{peer.Store, peer.Join} {
+	for _, m := range []peer.Method{echo, peer.Join} {
 		n.Handle(m, func(_ context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 			return append([]byte(c.Member()), request...), nil
 		})
@@ -44,17 +47,17 @@ func TestCallsReachOnlyTheMemberThatTheyName(t *testing.T) {
 	a.SetMembers(map[string]string{"b": atB, "c": atB, "x": atX}, nil)
 	for _, size := range []int{0, 16 << 10, 1 << 20} {
 		request := bytes.Repeat([]byte{7}, size)
-		if got, err := a.Call(t.Context(), "b", peer.Store, request); err != nil || string(got) != "a"+string(request) {
+		if got, err := a.Call(t.Context(), "b", echo, request); err != nil || string(got) != "a"+string(request) {
 			t.Errorf("a call with %d bytes returns %d, %v", size, len(got), err)
 		}
 	}
 	for _, id := range []string{"c", "x", "unknown"} {
-		if _, err := a.Call(t.Context(), id, peer.Store, nil); !errors.Is(err, peer.ErrUnreachable) {
+		if _, err := a.Call(t.Context(), id, echo, nil); !errors.Is(err, peer.ErrUnreachable) {
 			t.Errorf("call of %s: %v, want ErrUnreachable", id, err)
 		}
 	}
 	b.SetMembers(nil, []string{"a"})
-	if _, err := a.Call(t.Context(), "b", peer.Store, nil); err == nil {
+	if _, err := a.Call(t.Context(), "b", echo, nil); err == nil {
 		t.Error("a removed member is answered")
 	}
 }
@@ -76,7 +79,7 @@ func TestStrangersCanOnlyAskToJoin(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, _ = c.Write(append([]byte{byte(peer.Store), 0, 0, 0, 4}, "echo"...))
+		_, _ = c.Write(append([]byte{byte(echo), 0, 0, 0, 4}, "echo"...))
 		_ = c.CloseWrite()
 		if got, _ := io.ReadAll(c); bytes.Contains(got, []byte("echo")) {
 			t.Errorf("a call with %s is answered", name)
@@ -97,7 +100,7 @@ func TestCallersAtOneMomentShareConnections(t *testing.T) {
 		defer b.Close()
 		var seen sync.Map
 		var connections atomic.Int32
-		b.Handle(peer.Store, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
+		b.Handle(echo, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
 			if _, old := seen.LoadOrStore(c, true); !old {
 				connections.Add(1)
 			}
@@ -107,7 +110,7 @@ func TestCallersAtOneMomentShareConnections(t *testing.T) {
 		var all sync.WaitGroup
 		for range 100 {
 			all.Go(func() {
-				if _, err := a.Call(t.Context(), "b", peer.Store, nil); err != nil {
+				if _, err := a.Call(t.Context(), "b", echo, nil); err != nil {
 					t.Error(err)
 				}
 			})
@@ -128,17 +131,17 @@ func TestCallersWithLessTimeThanAHandshakeGetThrough(t *testing.T) {
 		}
 		defer a.Close()
 		defer b.Close()
-		b.Handle(peer.Store, func(context.Context, *peer.Conn, []byte) ([]byte, error) { return nil, nil })
+		b.Handle(echo, func(context.Context, *peer.Conn, []byte) ([]byte, error) { return nil, nil })
 		a.SetMembers(map[string]string{"b": "b"}, nil)
 		time.Sleep(time.Second)
-		busy, err := a.Open(t.Context(), "b", peer.Store, nil) // takes the connection of the pings
+		busy, err := a.Open(t.Context(), "b", echo, nil) // takes the connection of the pings
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer busy.Close()
 		for range 2 {
 			ctx, cancel := context.WithTimeout(t.Context(), 25*time.Millisecond)
-			_, err = a.Call(ctx, "b", peer.Store, nil)
+			_, err = a.Call(ctx, "b", echo, nil)
 			cancel()
 			time.Sleep(time.Second)
 		}
@@ -160,7 +163,7 @@ func TestUnusedConnectionsAreClosed(t *testing.T) {
 		defer b.Close()
 		var seen sync.Map
 		var made atomic.Int32
-		b.Handle(peer.Store, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
+		b.Handle(echo, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
 			if _, old := seen.LoadOrStore(c, true); !old {
 				made.Add(1)
 			}
@@ -177,7 +180,7 @@ func TestUnusedConnectionsAreClosed(t *testing.T) {
 			var all sync.WaitGroup
 			for range 20 {
 				all.Go(func() {
-					if _, err := a.Call(t.Context(), "b", peer.Store, nil); err != nil {
+					if _, err := a.Call(t.Context(), "b", echo, nil); err != nil {
 						t.Error(err)
 					}
 				})

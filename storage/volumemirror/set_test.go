@@ -18,6 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
+// method is the method on which the test serves the mirror.
+const method peer.Method = 200
+
 var errAway = errors.New("the record is away")
 
 // pair is a set with its copy and its record.
@@ -44,7 +47,7 @@ func newPair(t *testing.T) *pair {
 	other, err := network.Node("b", time.Minute)
 	check(t, err)
 	t.Cleanup(other.Close)
-	other.Handle(peer.Copy, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
+	other.Handle(method, func(_ context.Context, c *peer.Conn, _ []byte) ([]byte, error) {
 		p.serving.Lock()
 		defer p.serving.Unlock()
 		return nil, p.second.Serve(c)
@@ -81,7 +84,7 @@ func (p *pair) sync(ctx context.Context, told error, equal ...string) error {
 		p.serving.Lock()
 		defer p.serving.Unlock()
 	}
-	c, err := p.node.Open(life, "b", peer.Copy, nil)
+	c, err := p.node.Open(life, "b", method, nil)
 	if err != nil {
 		return err
 	}

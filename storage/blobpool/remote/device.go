@@ -86,7 +86,7 @@ func (d *Device) request(op uint64, ref blobref.Ref) peer.Message {
 }
 
 func (d *Device) call(ctx context.Context, request []byte) (*peer.Decoder, error) {
-	c, err := d.node.Open(ctx, d.member, peer.Devices, request)
+	c, err := d.node.Open(ctx, d.member, method, request)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +112,7 @@ func finish(c *peer.Conn) (*peer.Decoder, error) {
 
 // stream makes a call, and passes its frames of data to fn.
 func (d *Device) stream(ctx context.Context, request []byte, fn func([]byte) error) error {
-	c, err := d.node.Open(ctx, d.member, peer.Devices, request)
+	c, err := d.node.Open(ctx, d.member, method, request)
 	if err != nil {
 		return err
 	}
@@ -269,7 +269,7 @@ func (w *writer) Write(p []byte) (_ int, err error) {
 		return len(p), nil
 	}
 	if w.conn == nil {
-		if w.conn, err = w.d.node.Open(w.ctx, w.d.member, peer.Devices, w.request); err != nil {
+		if w.conn, err = w.d.node.Open(w.ctx, w.d.member, method, w.request); err != nil {
 			w.Abort()
 			return 0, err
 		}

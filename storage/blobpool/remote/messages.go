@@ -10,6 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
+// method is the method of all calls to the devices of another node.
+const method peer.Method = 5
+
 // A request is one of these numbers, the device, a reference, and the fields of the operation. The last frame of an answer
 // begins with a status. Before it, opRead and opList send frames of data and an empty one.
 const (

@@ -37,7 +37,7 @@ type server struct {
 // Serve answers calls for the local devices that acquire returns; see [blobpool.Pool.Acquire].
 func Serve(n *peer.Node, acquire func(blobref.DeviceID) (blobpool.Device, func(), bool)) {
 	s := &server{acquire: acquire, chunks: sync.Pool{New: newChunk}}
-	n.Handle(peer.Devices, s.serve)
+	n.Handle(method, s.serve)
 }
 
 func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {

@@ -19,7 +19,7 @@ type Hold struct{ c *peer.Conn }
 
 // Hold keeps the device from removing blobs until Snapshot is called, for at most a minute. The caller must call Close.
 func (d *Device) Hold(ctx context.Context) (*Hold, error) {
-	c, err := d.node.Open(ctx, d.member, peer.Devices, d.request(opHold, blobref.Ref{}))
+	c, err := d.node.Open(ctx, d.member, method, d.request(opHold, blobref.Ref{}))
 	if err != nil {
 		return nil, err
 	}

@@ -84,7 +84,7 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 	m, others := q.take(request(opGet, s).Bytes(key))
 	var got gotten
 	err := st.retry(ctx, s, func(ctx context.Context, server string) error {
-		answer, err := st.cfg.Node.Call(ctx, server, peer.Records, m)
+		answer, err := st.cfg.Node.Call(ctx, server, method, m)
 		if err != nil {
 			return fmt.Errorf("%w: %v", errTryAnother, err)
 		}

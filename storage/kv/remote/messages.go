@@ -9,6 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
+// method is the method of all calls by which a compute-only node uses the store.
+const method peer.Method = 12
+
 // A request is one of these numbers, the shard, and the fields of the operation. An answer is a status, and then its fields or
 // the text of the error.
 const (

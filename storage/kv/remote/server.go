@@ -14,7 +14,7 @@ import (
 
 // Serve lets other members use a replica. If a read waits longer than patience for a majority, its caller tries another server.
 func Serve(node *peer.Node, store *replicated.Store, patience time.Duration) {
-	node.Handle(peer.Records, server{node, store, patience, &packer{kept: map[eventID][]byte{}}}.serve)
+	node.Handle(method, server{node, store, patience, &packer{kept: map[eventID][]byte{}}}.serve)
 }
 
 type server struct {

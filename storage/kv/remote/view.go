@@ -40,7 +40,7 @@ func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) 
 	life, cancel := context.WithCancel(v.st.life) // the view outlives ctx
 	stop := context.AfterFunc(ctx, cancel)
 	var answer []byte
-	c, err := v.st.cfg.Node.Open(life, server, peer.Records, request(opView, s))
+	c, err := v.st.cfg.Node.Open(life, server, method, request(opView, s))
 	if err == nil {
 		if answer, err = c.Receive(nil); !stop() {
 			err = ctx.Err()

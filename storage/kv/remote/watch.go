@@ -54,7 +54,7 @@ func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (ev
 		calling, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer f.st.servers.afterChange(server, cancel)() // it may be cut off from the others
-		d, err := decodeAnswer(f.st.cfg.Node.Call(calling, server, peer.Records, m))
+		d, err := decodeAnswer(f.st.cfg.Node.Call(calling, server, method, m))
 		if err != nil && calling.Err() != nil && ctx.Err() == nil {
 			return errAbandoned
 		} else if err != nil {

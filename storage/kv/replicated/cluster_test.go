@@ -179,7 +179,7 @@ func TestMemberWithALaterTermRejoinsAQuietShard(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		const opVote, shard = 2, 0
 		request := peer.Message{opVote, shard}.Bytes([]byte(`{"ProtocolVersion":3,"Term":100,"LeadershipTransfer":true}`))
-		_, err := c.member("c").cfg.Node.Call(t.Context(), "b", peer.Store, request)
+		_, err := c.member("c").cfg.Node.Call(t.Context(), "b", replicated.Method, request)
 		c.must(err)
 		time.Sleep(5 * time.Second)
 		c.want("b", 0, "k", 1)

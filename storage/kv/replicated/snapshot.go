@@ -113,7 +113,7 @@ func (t transport) InstallSnapshot(id raft.ServerID, _ raft.ServerAddress, req *
 		if err = errors.Join(err, t.st.Err()); err != nil {
 			return err
 		}
-		c, err := t.st.cfg.Node.Open(t.st.life, string(id), peer.Store, t.request(opSnapshot).Bytes(text))
+		c, err := t.st.cfg.Node.Open(t.st.life, string(id), Method, t.request(opSnapshot).Bytes(text))
 		if err != nil {
 			return err
 		}

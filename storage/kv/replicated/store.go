@@ -103,7 +103,7 @@ func Open(cfg Config) (*Store, error) {
 		return nil, errors.Join(fmt.Errorf("replicated: %w", err), st.Close())
 	}
 	close(st.opened)
-	cfg.Node.Handle(peer.Store, st.serve)
+	cfg.Node.Handle(Method, st.serve)
 	st.tasks.Go(st.watchLeaders)
 	st.tasks.Go(st.witness)
 	st.tasks.Go(st.groups[kv.Control].followCommits)

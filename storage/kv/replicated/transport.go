@@ -12,6 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
+// Method is the method of all calls between the replicas of the store.
+const Method peer.Method = 4
+
 // A request is one of these numbers, the shard, and the fields of the operation.
 const (
 	opAppend     = 1
@@ -42,7 +45,7 @@ func (g *group) call(ctx context.Context, to string, request []byte) *peer.Decod
 	if err := g.st.Err(); err != nil {
 		return &peer.Decoder{Err: err}
 	}
-	answer, err := g.st.cfg.Node.Call(ctx, to, peer.Store, request)
+	answer, err := g.st.cfg.Node.Call(ctx, to, Method, request)
 	return &peer.Decoder{Rest: answer, Err: err}
 }
 
