@@ -91,7 +91,8 @@ func (n *Node) copyRoster(ctx context.Context) error {
 	n.adopt(latest)
 	n.revision = revision
 	n.refreshing.Unlock()
-	if err := ChangeRoster(ctx, n.store.Store, func(r *Roster) error { r.Members = latest.Members; return nil }); err != nil {
+	keep := func(r *Roster) error { r.Members, r.Version = latest.Members, latest.Version; return nil }
+	if err := ChangeRoster(ctx, n.store.Store, keep); err != nil {
 		n.cfg.Logger.Warn("the list of members cannot be stored here", "err", err) // a host must go on with a full disk
 	}
 	return nil

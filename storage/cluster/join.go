@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
@@ -81,6 +82,8 @@ type application struct {
 	Member Member `json:"member"`
 	Region string `json:"region"`
 
+	Version kv.Version `json:"version,omitempty"` // of the program; missing in requests of kv.FirstVersion
+
 	// ComputeOnly stands for Member, so that a version that would give the machine a replica refuses it.
 	ComputeOnly *Member `json:"computeOnly,omitempty"`
 }
@@ -102,7 +105,7 @@ type Admission struct {
 
 // Join asks the members of a token to admit this machine, which must be listening at its address.
 func Join(ctx context.Context, t Token, self Member, region string) (a Admission, failure error) {
-	request := application{Secret: t.secret, Member: self, Region: region}.encode()
+	request := application{Secret: t.secret, Member: self, Region: region, Version: kv.ProgramVersion}.encode()
 	for _, address := range t.Addresses {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		answer, err := peer.CallJoin(ctx, address, t.Authority, request)
@@ -186,6 +189,9 @@ func (n *Node) admit(r *Roster, a *application) error {
 		return fmt.Errorf("%w: the token was used already; make one for each machine", ErrRefused)
 	case a.Region != n.cfg.Region:
 		return fmt.Errorf("%w: the cluster is another region; start with --region %s", ErrRefused, n.cfg.Region)
+	case max(a.Version, kv.FirstVersion) < r.Version:
+		return fmt.Errorf("%w: the cluster has version %d, and this program only version %d; upgrade the program",
+			ErrRefused, r.Version, max(a.Version, kv.FirstVersion))
 	}
 	r.Invitations[at].UsedBy = a.Member.ID
 	return r.put(a.Member)

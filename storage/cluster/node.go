@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -59,15 +60,22 @@ func Listen(store *Store, cfg Config) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
+	return newNode(store, cfg, p), nil
+}
+
+func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	n := &Node{Node: p, cfg: cfg, store: store}
 	n.roster.Store(new(Roster))
 	n.life, n.cancel = context.WithCancel(context.Background())
-	return n, nil
+	n.Handle(methodVersion, n.serveVersion)
+	return n
 }
 
 // Resume takes part in the cluster, and waits until all shards can be read. seeds are the addresses of members by their
-// ids, for as long as this one has not got the roster.
+// ids, for as long as this one has not got the roster. If the cluster has a version that this program does not
+// know, the error is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
+	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	n.store.setCoordinator(false)
 	n.SetMembers(seeds, nil)
 	if n.cfg.Self.ComputeOnly {
@@ -162,6 +170,7 @@ func (n *Node) start() error {
 	c := replicated.Default()
 	c.State, c.Log, c.Node, c.Logger = n.store.Store, n.log, n.Node, n.cfg.Logger
 	c.Election, c.Timeout, c.Copied = n.cfg.Election, n.timeout(), n.cfg.Copied
+	c.Compress = func() bool { return n.store.Version() >= kv.SecondVersion }
 	engine, err := replicated.Open(c)
 	if err != nil {
 		return err
@@ -175,6 +184,7 @@ func (n *Node) start() error {
 			n.Refresh()
 		}
 	})
+	n.tasks.Go(func() { n.store.Coordinate(n.life, n.followVersions) })
 	return nil
 }
 
@@ -204,6 +214,7 @@ func (n *Node) Refresh() {
 }
 
 func (n *Node) adopt(r *Roster) {
+	n.store.observeVersion(r.Version)
 	addresses, removed := make(map[string]string), []string(nil)
 	for _, m := range r.Members {
 		if m.State == Removed {

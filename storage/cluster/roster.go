@@ -18,6 +18,8 @@ const (
 	// computeRow has the compute-only members, and is written only together with rosterRow. A version that does not know them
 	// would give them replicas if it saw them.
 	computeRow = "cluster.compute"
+	// versionRow has the version of the cluster, and is also written only together with rosterRow.
+	versionRow = "cluster.version"
 
 	// MaxMembers is the most members with a replica of the store that a cluster may have.
 	MaxMembers = 32
@@ -56,6 +58,9 @@ type Member struct {
 type Roster struct {
 	Members     []Member     `json:"members"`
 	Invitations []invitation `json:"invitations,omitempty"`
+
+	// Version is the version of the cluster. ChangeRoster ignores an attempt to lower it.
+	Version kv.Version `json:"-"`
 }
 
 // Current returns the members that were not removed.
@@ -137,7 +142,7 @@ func ReadRoster(ctx context.Context, store kv.Store) (*Roster, error) {
 
 // readRoster also returns the revision of the roster.
 func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) {
-	r := new(Roster)
+	r := &Roster{Version: kv.FirstVersion}
 	var compute []Member
 	var revision kv.Index
 	v, err := store.View(ctx, kv.Control)
@@ -152,7 +157,7 @@ func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) 
 			revision = max(revision, value.Revision)
 			return json.Unmarshal(value.Data, to)
 		}
-		err = errors.Join(read(rosterRow, r), read(computeRow, &compute), v.Close())
+		err = errors.Join(read(rosterRow, r), read(computeRow, &compute), read(versionRow, &r.Version), v.Close())
 	}
 	if err != nil {
 		return nil, 0, fmt.Errorf("cluster: read the members: %w", err)
@@ -179,17 +184,21 @@ func ChangeRoster(ctx context.Context, store kv.Store, change func(*Roster) erro
 			return err
 		}
 		oldRoster, oldCompute := r.rows()
+		oldVersion := r.Version
 		if err := change(r); err != nil {
 			return err
 		}
 		roster, compute := r.rows()
-		if slices.Equal(roster, oldRoster) && slices.Equal(compute, oldCompute) {
+		if slices.Equal(roster, oldRoster) && slices.Equal(compute, oldCompute) && r.Version <= oldVersion {
 			return nil
 		}
 		b := new(kv.Batch)
 		b.IfRevision([]byte(rosterRow), revision)
 		b.Put([]byte(rosterRow), roster)
 		b.Put([]byte(computeRow), compute)
+		if r.Version > oldVersion {
+			b.Put([]byte(versionRow), fmt.Append(nil, r.Version))
+		}
 		if _, err := store.Commit(ctx, kv.Control, b); !errors.Is(err, kv.ErrConditionFailed) {
 			return err
 		}

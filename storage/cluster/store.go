@@ -7,6 +7,8 @@
 //   - The switch keeps all rows, revisions, views and watches. A crash during it leaves a single machine or a cluster of one.
 //   - A token admits one machine, until it expires. Only its hash is stored.
 //   - After [Store.CatchUp], the caches of this member include all that was acknowledged by any member.
+//   - [Store.Version] is never above the version of a node, and never falls. A program that does not know the version
+//     neither starts, joins nor commits. Programs of kv.FirstVersion do not check: they are only kept from joining.
 //
 // # Dependencies
 //
@@ -36,6 +38,9 @@ type Store struct {
 	engine    atomic.Pointer[replicated.Store]
 	remote    atomic.Pointer[remote.Store] // instead of engine on a compute-only member
 
+	program kv.Version   // kv.ProgramVersion, except in tests
+	version atomic.Int64 // of the cluster, as far as this node knows
+
 	mu        sync.Mutex
 	caches    atomic.Pointer[[]*kv.Subscription]
 	tenure    context.Context // done while this server is not the coordinator
@@ -47,7 +52,7 @@ var _ kv.Shared = (*Store)(nil)
 
 // NewStore returns the store of a server that is alone until a [Node] says otherwise.
 func NewStore(state *local.Store) *Store {
-	s := &Store{Store: state, appointed: make(chan struct{})}
+	s := &Store{Store: state, program: kv.ProgramVersion, appointed: make(chan struct{})}
 	s.caches.Store(new([]*kv.Subscription))
 	s.tenure, s.endTenure = context.WithCancel(context.Background())
 	return s
@@ -72,6 +77,9 @@ func (s *Store) Alone() bool { return s.Engine() == nil && s.remote.Load() == ni
 
 // Commit implements kv.Store.
 func (s *Store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Result, error) {
+	if err := s.checkVersion(); err != nil {
+		return kv.Result{}, fmt.Errorf("%w: %w", kv.ErrFailed, err)
+	}
 	s.switching.RLock()
 	if !s.Alone() {
 		s.switching.RUnlock()
@@ -85,7 +93,6 @@ func (s *Store) Commit(ctx context.Context, shard kv.Shard, b *kv.Batch) (kv.Res
 func (s *Store) Get(ctx context.Context, shard kv.Shard, key []byte) (kv.Value, error) {
 	return s.current().Get(ctx, shard, key)
 }
-
 
 // View implements kv.Store.
 func (s *Store) View(ctx context.Context, shard kv.Shard) (kv.View, error) {
@@ -114,6 +121,9 @@ func (s *Store) latest(ctx context.Context, shard kv.Shard) (kv.Index, error) {
 
 // Err returns nil while this machine's part of the store works.
 func (s *Store) Err() error {
+	if err := s.checkVersion(); err != nil {
+		return fmt.Errorf("%w: %w", kv.ErrFailed, err)
+	}
 	if e := s.Engine(); e != nil {
 		return e.Err()
 	}
@@ -148,7 +158,7 @@ func (s *Store) CatchUp(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	return s.checkVersion()
 }
 
 // Coordinate implements kv.Shared. The coordinator is the leader of the control shard.

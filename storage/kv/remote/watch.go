@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
 const (

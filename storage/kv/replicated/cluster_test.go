@@ -92,7 +92,7 @@ func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
 	})
 }
 
-func TestLargeCommandsAreCompressedIfAllReadThat(t *testing.T) {
+func TestLargeCommandsAreCompressedOnlyIfAllowed(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		logged := func(value string) (n int) {
 			c.must(put(c.member("a"), kv.Control, "k", value))
@@ -107,17 +107,13 @@ func TestLargeCommandsAreCompressedIfAllReadThat(t *testing.T) {
 			return n
 		}
 		const size = 50_000
-		time.Sleep(time.Second)
 		if n := logged(strings.Repeat("x", size)); n > size/10 {
 			t.Errorf("the entry has %d bytes", n)
 		}
-		c.stop("c") // it may come back in another version
-		time.Sleep(time.Second)
+		c.compress.Store(false)
 		if n := logged(strings.Repeat("y", size)); n < size {
-			t.Errorf("the entry has %d bytes while a member is away", n)
+			t.Errorf("the entry has %d bytes without compression, want at least %d", n, size)
 		}
-		c.must(c.start("c"))
-		c.settle()
 		c.compare()
 	})
 }

@@ -18,8 +18,6 @@ const (
 	commandBatch  = 1
 	commandDigest = 2 // see Compare; its batch is empty
 	commandPacked = 3 // a command of another format, compressed with S2
-
-	newestFormat = commandPacked
 )
 
 // minPacked is the size of the smallest command that is compressed.
@@ -62,7 +60,8 @@ type packer struct {
 // pack compresses a large command of the control shard, whose rows are much alike, if all members can read that. The caller
 // must call done when the command is applied or has failed.
 func (g *group) pack(data []byte) (packed []byte, done func()) {
-	if g.shard != kv.Control || len(data) < minPacked || len(data) > messageLen || !g.allRead(commandPacked) {
+	compress := g.st.cfg.Compress
+	if g.shard != kv.Control || len(data) < minPacked || len(data) > messageLen || compress == nil || !compress() {
 		return data, func() {}
 	}
 	p := &g.packer

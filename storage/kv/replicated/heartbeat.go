@@ -3,7 +3,6 @@ package replicated
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -20,7 +19,7 @@ type beats struct {
 }
 
 // beat is one call. The request has a shard and a term for each heartbeat. The answer has a byte for each, and then the commit
-// indexes and the terms of all shards, and the newest format of commands that the member reads.
+// indexes and the terms of all shards. A node of kv.FirstVersion appends one more number, which is ignored.
 type beat struct {
 	count  int
 	fields peer.Message
@@ -30,7 +29,6 @@ type beat struct {
 	taken     []byte
 	committed positions // none from the version before
 	terms     positions
-	format    uint64
 	err       error
 }
 
@@ -85,9 +83,6 @@ func (g *group) exchange(ctx context.Context, to string, b *beat) {
 	if b.taken, b.err = d.Rest, d.Err; len(d.Rest) > b.count {
 		d.Rest = d.Rest[b.count:]
 		b.committed, b.terms = decodePositions(d), decodePositions(d)
-		if len(d.Rest) > 0 {
-			b.format = d.Uint()
-		}
 	}
 	select {
 	case <-g.st.opened:
@@ -116,17 +111,6 @@ func (g *group) knows(id string, req *raft.AppendEntriesRequest) bool {
 		b.committed[g.shard] == req.PrevLogEntry && b.terms[g.shard] == req.Term
 }
 
-// allRead reports whether all other members have said in their last beat that they read a format of commands.
-func (g *group) allRead(format uint64) bool {
-	servers, all := g.servers(), &g.st.beats
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return !slices.ContainsFunc(servers, func(s raft.Server) bool {
-		b := all.last[string(s.ID)]
-		return string(s.ID) != g.st.id && (b == nil || b.format < format)
-	})
-}
-
 func (st *Store) serveBeat(leader string, d *peer.Decoder) (answer peer.Message, err error) {
 	for range d.Len() {
 		s, term := d.Uint(), d.Uint()
@@ -139,5 +123,5 @@ func (st *Store) serveBeat(leader string, d *peer.Decoder) (answer peer.Message,
 	for s, g := range st.groups {
 		committed[s], terms[s] = g.raft.CommitIndex(), g.raft.CurrentTerm()
 	}
-	return terms.append(committed.append(answer)).Uint(newestFormat), d.Err
+	return terms.append(committed.append(answer)), d.Err
 }

@@ -115,12 +115,15 @@ type cluster struct {
 	copied  bool         // members that start are told that their disks are copies
 	lag     atomic.Int64 // nanoseconds that most messages take longer
 
+	compress atomic.Bool // the result of Config.Compress
+
 	mu      sync.Mutex
 	running map[string]*member
 }
 
 func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
 	c := &cluster{t: t, shards: shards, rng: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*vfs.MemFS{}, running: map[string]*member{}}
+	c.compress.Store(true)
 	c.net.Delay = func() time.Duration {
 		if rand.N(50) == 0 {
 			return rand.N(30 * time.Millisecond)
@@ -183,6 +186,7 @@ func (c *cluster) start(ids ...string) error {
 	for _, id := range ids {
 		m := &member{cfg: replicated.Default()}
 		m.cfg.Kept, m.cfg.Copied = 16, c.copied
+		m.cfg.Compress = c.compress.Load
 		disk := errorfs.Wrap(c.disks[id], errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if m.broken.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && op.Kind != errorfs.OpFileClose {
 				return syscall.EIO

@@ -50,6 +50,9 @@ type Config struct {
 
 	Copied bool // State and Log are copies, so they may lack what this member has confirmed
 
+	// Compress reports whether all nodes can read compressed log entries. If it is nil, no entry is compressed.
+	Compress func() bool
+
 	Logger *slog.Logger // nil discards all messages
 }
 

@@ -1,0 +1,118 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/peer"
+)
+
+// The version of the cluster is the lowest version that any of its nodes runs.
+//
+// Only that one number is stored, in a row of its own, because an older node drops unknown fields when it rewrites the
+// roster. The versions of the single nodes are not stored: a node may go back to its older program while the cluster
+// still has the older version, and that program would not correct the record. Instead the coordinator asks all nodes,
+// and raises the version only if every node responds with a higher one. A node that is unreachable therefore holds the
+// version back until it returns or is removed.
+//
+// The new version is committed on the condition that the roster is the one whose nodes were asked. An admission has
+// the same condition and compares the version of the new node, so no older node can join in between.
+
+// methodVersion asks a node for the version of its program. A program of kv.FirstVersion does not serve it.
+const methodVersion peer.Method = 15
+
+// versionInterval is how often the coordinator asks the nodes while the cluster has a lower version than it has itself.
+const versionInterval = 2 * time.Second
+
+// ErrNewerVersion means that the data directory or the cluster has a version that this program does not know.
+var ErrNewerVersion = errors.New("this program is too old")
+
+// Version implements kv.Shared.
+func (s *Store) Version() kv.Version { return max(kv.FirstVersion, kv.Version(s.version.Load())) }
+
+// LoadVersion reads the version from this node's own state, and returns ErrNewerVersion if this program does not know
+// it. A server calls it before it uses the store. single says that the server neither belongs to a cluster nor is about
+// to join one. Its version is then raised to that of the program, unless the disk is full.
+func (s *Store) LoadVersion(ctx context.Context, single bool) error {
+	r, err := ReadRoster(ctx, s.Store)
+	if err != nil {
+		return err
+	}
+	s.observeVersion(r.Version)
+	if err := s.checkVersion(); err != nil || !single || r.Version == s.program {
+		return err
+	}
+	err = ChangeRoster(ctx, s.Store, func(r *Roster) error { r.Version = s.program; return nil })
+	if errors.Is(err, kv.ErrNoSpace) { // the server must start, so that objects can be deleted
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("cluster: record version %d: %w", s.program, err)
+	}
+	s.observeVersion(s.program)
+	return nil
+}
+
+// observeVersion notes a version that was read from the store. Calls must not overlap.
+func (s *Store) observeVersion(v kv.Version) { s.version.Store(int64(max(v, s.Version()))) }
+
+// checkVersion returns ErrNewerVersion if this program must not use the store.
+func (s *Store) checkVersion() error {
+	if v := s.Version(); v > s.program {
+		return fmt.Errorf("%w: the store has cluster version %d, and the program knows versions up to %d; run a newer program",
+			ErrNewerVersion, v, s.program)
+	}
+	return nil
+}
+
+func (n *Node) serveVersion(context.Context, *peer.Conn, []byte) ([]byte, error) {
+	return peer.Message{}.Uint(uint64(n.store.program)), nil
+}
+
+// followVersions is the coordinator's part. It returns when the cluster has the version of this program.
+func (n *Node) followVersions(ctx context.Context) {
+	for n.store.Version() < n.store.program && peer.Sleep(ctx, versionInterval) {
+		if err := n.raiseVersion(ctx); err != nil {
+			n.cfg.Logger.Debug("the cluster version cannot rise yet", "err", err)
+		}
+	}
+}
+
+// raiseVersion sets the version of the cluster to the lowest version of its nodes. The error names a node that prevents
+// that.
+func (n *Node) raiseVersion(ctx context.Context) error {
+	var lowest kv.Version
+	err := ChangeRoster(ctx, n.store, func(r *Roster) error {
+		lowest = n.store.program
+		for _, m := range r.Current() {
+			v, err := n.askVersion(ctx, m.ID)
+			if err != nil {
+				return fmt.Errorf("node %s reports no version: %w", m.Name, err)
+			}
+			if lowest = min(lowest, v); lowest <= r.Version {
+				return fmt.Errorf("node %s runs version %d", m.Name, v)
+			}
+		}
+		r.Version = lowest
+		return nil
+	})
+	if err == nil {
+		n.Refresh()
+		n.cfg.Logger.Info("the cluster version has risen; nodes can no longer go back to an older program", "version", lowest)
+	}
+	return err
+}
+
+func (n *Node) askVersion(ctx context.Context, id string) (kv.Version, error) {
+	if id == n.ID() {
+		return n.store.program, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, n.timeout())
+	defer cancel()
+	response, err := n.Call(ctx, id, methodVersion, nil)
+	d := peer.Decoder{Rest: response, Err: err}
+	v := kv.Version(d.Uint())
+	return v, d.Err
+}

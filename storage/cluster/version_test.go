@@ -1,0 +1,247 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/peer"
+	"github.com/aureole-cloud/aureole/storage/peer/peertest"
+)
+
+// testCluster has nodes on a network and a disk in memory, for the clock of synctest. The node "a" founds it.
+type testCluster struct {
+	t       *testing.T
+	net     peertest.Network
+	disk    vfs.FS
+	running map[string]*Node
+}
+
+func (c *testCluster) check(what string, err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatalf("%s: %v", what, err)
+	}
+}
+
+func (c *testCluster) openLocal(dir string) (*local.Store, error) {
+	cfg := local.Default(dir)
+	cfg.FS, cfg.Shards, cfg.CacheBytes, cfg.MemTableBytes = c.disk, 1, 2<<20, 256<<10
+	return local.Open(cfg)
+}
+
+// openStore opens the state of a node as a program of some version.
+func (c *testCluster) openStore(id string, program kv.Version) *Store {
+	state, err := c.openLocal(id + "/state")
+	c.check("open the state of "+id, err)
+	s := NewStore(state)
+	s.program = program
+	return s
+}
+
+// describe returns the entry of a node in the roster. The node "host" is compute-only.
+func describe(id string) Member {
+	return Member{ID: id, Name: id, Address: id, State: Active, ComputeOnly: id == "host"}
+}
+
+// listen opens a node as a program of some version.
+func (c *testCluster) listen(id string, program kv.Version, single bool) (*Node, error) {
+	p, err := c.net.Node(id, 2*time.Second)
+	c.check("connect "+id, err)
+	n := newNode(c.openStore(id, program), Config{
+		Self: describe(id), Election: 500 * time.Millisecond, Logger: slog.New(slog.DiscardHandler),
+		OpenLog: func(bool) (*local.Store, error) { return c.openLocal(id + "/log") },
+		Founded: func() error { return nil },
+	}, p)
+	if program == kv.FirstVersion {
+		n.Handle(methodVersion, func(context.Context, *peer.Conn, []byte) ([]byte, error) {
+			return nil, errors.New("method 15 is not served")
+		})
+	}
+	c.running[id] = n
+	return n, n.store.LoadVersion(c.t.Context(), single)
+}
+
+// restart starts a node that is in the roster, after stopping it if it runs.
+func (c *testCluster) restart(id string, program kv.Version) error {
+	c.stop(id)
+	n, err := c.listen(id, program, false)
+	if err == nil {
+		err = n.Resume(c.t.Context(), map[string]string{"a": "a"})
+	}
+	if err == nil {
+		err = n.Activate(c.t.Context())
+	}
+	time.Sleep(10 * time.Second) // for elections, and for the coordinator to ask the nodes
+	return err
+}
+
+func (c *testCluster) upgrade(program kv.Version, ids ...string) {
+	c.t.Helper()
+	for _, id := range ids {
+		c.check("restart "+id, c.restart(id, program))
+	}
+}
+
+func (c *testCluster) stop(id string) {
+	if n := c.running[id]; n != nil {
+		delete(c.running, id)
+		c.check("stop "+id, errors.Join(n.Close(), n.store.Close()))
+	}
+}
+
+func (c *testCluster) wantVersion(when string, want kv.Version) {
+	c.t.Helper()
+	time.Sleep(10 * time.Second)
+	for id, n := range c.running {
+		if got := n.store.Version(); got != want || !kv.Reached(n.store, want) || kv.Reached(n.store, want+1) {
+			c.t.Fatalf("%s, node %s has cluster version %d, want %d", when, id, got, want)
+		}
+	}
+}
+
+// withCluster runs a test on three storing nodes and a compute-only node, which all run the same version.
+func withCluster(t *testing.T, program kv.Version, test func(c *testCluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &testCluster{t: t, disk: vfs.NewMem(), running: make(map[string]*Node)}
+		t.Cleanup(func() {
+			for id := range c.running {
+				c.stop(id)
+			}
+			time.Sleep(time.Minute) // for calls that get no response
+		})
+		first, err := c.listen("a", program, true)
+		c.check("start the first node", err)
+		c.check("found the cluster", errors.Join(first.Activate(t.Context()), first.found()))
+		for _, id := range []string{"b", "c", "host"} {
+			m := describe(id)
+			m.State = Joining
+			c.check("admit "+id, ChangeRoster(t.Context(), first.store, func(r *Roster) error { return r.put(m) }))
+			first.Refresh()
+			c.upgrade(program, id)
+		}
+		c.wantVersion("at the start", program)
+		test(c)
+	})
+}
+
+func TestVersionIsTheLowestOfAllNodes(t *testing.T) {
+	withCluster(t, kv.FirstVersion, func(c *testCluster) {
+		c.upgrade(3, "a", "b", "c")
+		c.wantVersion("while the compute-only node reports no version", kv.FirstVersion)
+		c.upgrade(2, "host")
+		c.wantVersion("after the last node was upgraded to version 2", 2)
+		c.upgrade(3, "host")
+		c.wantVersion("after all nodes were upgraded to version 3", 3)
+	})
+}
+
+func TestUnreachableNodeHoldsTheVersionBackUntilItIsRemoved(t *testing.T) {
+	withCluster(t, kv.FirstVersion, func(c *testCluster) {
+		c.stop("host")
+		c.upgrade(2, "a", "b", "c")
+		c.wantVersion("while a node is unreachable", kv.FirstVersion)
+		c.check("remove the node", ChangeRoster(c.t.Context(), c.running["b"].store, func(r *Roster) error {
+			r.Find("host").State = Removed
+			return nil
+		}))
+		c.wantVersion("after the unreachable node was removed", 2)
+	})
+}
+
+func TestNodeThatWentBackHoldsTheVersionBack(t *testing.T) {
+	withCluster(t, kv.FirstVersion, func(c *testCluster) {
+		c.upgrade(2, "c")
+		c.upgrade(kv.FirstVersion, "c")
+		c.upgrade(2, "a", "b", "host")
+		c.wantVersion("after a node went back to the first version", kv.FirstVersion)
+	})
+}
+
+func TestOlderProgramDoesNotStartInANewerCluster(t *testing.T) {
+	withCluster(t, 3, func(c *testCluster) {
+		for _, id := range []string{"c", "host"} {
+			if err := c.restart(id, 2); !errors.Is(err, ErrNewerVersion) {
+				c.t.Errorf("starting %s with version 2 in a cluster of version 3 returned %v, want ErrNewerVersion", id, err)
+			}
+			c.upgrade(3, id)
+		}
+	})
+}
+
+// A node may be restarted with its older program between its response and the commit of the new version.
+func TestNodeStopsWorkingWhenItLearnsOfANewerVersion(t *testing.T) {
+	withCluster(t, 2, func(c *testCluster) {
+		c.upgrade(3, "a", "b")
+		c.stop("c")
+		ctx := c.t.Context()
+		c.check("raise the version", ChangeRoster(ctx, c.running["a"].store, func(r *Roster) error { r.Version = 3; return nil }))
+		if err := c.restart("c", 2); !errors.Is(err, ErrNewerVersion) {
+			c.t.Errorf("starting a node that was stopped when the version rose returned %v, want ErrNewerVersion", err)
+		}
+		store, b := c.running["host"].store, new(kv.Batch)
+		b.Put([]byte("key"), nil)
+		_, err := store.Commit(ctx, kv.Control, b)
+		for call, err := range map[string]error{"Commit": err, "CatchUp": store.CatchUp(ctx), "Err": store.Err()} {
+			if !errors.Is(err, ErrNewerVersion) {
+				c.t.Errorf("%s on a running node of the older version returned %v, want ErrNewerVersion", call, err)
+			}
+		}
+	})
+}
+
+func TestOlderProgramIsNotAdmitted(t *testing.T) {
+	for _, tc := range []struct {
+		cluster kv.Version
+		field   string // of the request
+		want    error
+	}{
+		{1, ``, nil}, {1, `"version":2,`, nil}, {2, `"version":2,`, nil}, {2, `"version":3,`, nil},
+		{2, ``, ErrRefused}, {3, `"version":2,`, ErrRefused},
+	} {
+		var a application
+		if err := json.Unmarshal([]byte(`{`+tc.field+`"member":{"id":"new","name":"new","address":"new:1"}}`), &a); err != nil {
+			t.Fatal(err)
+		}
+		r := &Roster{Version: tc.cluster, Invitations: []invitation{{Hash: hashOf(nil), Expires: time.Now().Add(time.Hour)}}}
+		if err := new(Node).admit(r, &a); !errors.Is(err, tc.want) {
+			t.Errorf("admitting {%s} to a cluster of version %d returned %v, want %v", tc.field, tc.cluster, err, tc.want)
+		}
+	}
+}
+
+func TestSingleNodeHasTheVersionOfItsProgram(t *testing.T) {
+	c := &testCluster{t: t, disk: vfs.NewMem()}
+	for _, step := range []struct {
+		program, want kv.Version
+		err           error
+	}{{2, 2, nil}, {2, 2, nil}, {3, 3, nil}, {2, 3, ErrNewerVersion}, {3, 3, nil}} {
+		s := c.openStore("a", step.program)
+		if err := s.LoadVersion(t.Context(), true); !errors.Is(err, step.err) || s.Version() != step.want {
+			t.Errorf("a program of version %d loaded version %d, %v; want %d, %v", step.program, s.Version(), err, step.want, step.err)
+		}
+		c.check("close the store", s.Close())
+	}
+}
+
+func TestVersionSurvivesRewritesOfTheRoster(t *testing.T) {
+	c := &testCluster{t: t, disk: vfs.NewMem()}
+	s := c.openStore("a", 2)
+	defer s.Close()
+	c.check("load the version", s.LoadVersion(t.Context(), true))
+	c.check("replace the roster", ChangeRoster(t.Context(), s, func(r *Roster) error {
+		*r = Roster{Members: []Member{describe("a")}}
+		return nil
+	}))
+	if r, err := ReadRoster(t.Context(), s); err != nil || r.Version != 2 {
+		t.Errorf("after a change that sets no version, the roster is %+v, %v; want version 2", r, err)
+	}
+}

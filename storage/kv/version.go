@@ -1,0 +1,29 @@
+package kv
+
+// Version numbers what a program can read and serve: its stored fields, its messages and its features. It is not the
+// number of a release. The version of a cluster is the lowest that any of its nodes runs, and it only rises.
+type Version int
+
+// The versions. A change that an older node would drop, misread or refuse adds a version here, makes it the
+// ProgramVersion, and stays switched off until [Reached] reports that version.
+const (
+	// FirstVersion stands for all programs that report no version.
+	FirstVersion Version = 1
+	// SecondVersion reports its version to other nodes, and reads compressed log entries.
+	SecondVersion Version = 2
+
+	// ProgramVersion is the version of this program.
+	ProgramVersion = SecondVersion
+)
+
+// Reached reports whether every node that uses the store runs version v or a later one. Once true it stays true, also
+// after a restart. It does not block and costs no more than an atomic load.
+//
+// Nodes learn of a new version one after the other. So ask Reached only before writing a new field or accepting a new
+// feature, and read what other nodes have written without asking.
+func Reached(s Store, v Version) bool {
+	if shared, ok := s.(Shared); ok {
+		return shared.Version() >= v
+	}
+	return ProgramVersion >= v
+}
