@@ -60,7 +60,7 @@ func TestIdle(t *testing.T) {
 // TestSlowUploads has 1,000 uploads under way at once, whose clients take their time. A server with little memory takes them all.
 func TestSlowUploads(t *testing.T) {
 	const clients, size, limit = 1000, 300_000, 600
-	s, target := start(t, harness.Options{})
+	s, target := start(t, harness.Options{Args: []string{"--memory-limit", "160MiB"}})
 	c := &wire.Client{Target: target}
 	defer c.Close()
 	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)

@@ -23,16 +23,17 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 	set := func(name string) bool {
 		return slices.ContainsFunc(environ, func(kv string) bool { return strings.HasPrefix(kv, name+"=") && kv != name+"=" })
 	}
-	if !set("GOGC") && cfg.MemoryLimit > 0 {
+	limit := cfg.HeapLimit()
+	if !set("GOGC") && limit > 0 {
 		debug.SetGCPercent(gcPercent)
 	}
-	if set("GOMEMLIMIT") || cfg.MemoryLimit == 0 {
+	if set("GOMEMLIMIT") || limit == 0 {
 		return func() {}
 	}
-	debug.SetMemoryLimit(cfg.MemoryLimit)
+	debug.SetMemoryLimit(limit)
 	quit := make(chan struct{})
 	var wg sync.WaitGroup
-	wg.Go(func() { followLiveHeap(cfg.MemoryLimit, quit) })
+	wg.Go(func() { followLiveHeap(limit, quit) })
 	return func() {
 		close(quit)
 		wg.Wait()

@@ -97,7 +97,7 @@ type Config struct {
 	Pprof     bool   // serve profiles on the admin listener
 
 	InlineLimit     int64         // larger bodies are written to the devices
-	MemoryLimit     int64         // soft limit of the Go heap in bytes; 0 means none
+	MemoryLimit     int64         // soft limit of the Go heap in bytes, or AutoMemoryLimit; 0 means none
 	CacheSize       int64         // for the store's block cache and memtables
 	ShutdownTimeout time.Duration // how long running requests may take when the server stops
 
@@ -114,6 +114,9 @@ type Config struct {
 
 	LifecycleDay time.Duration // length of a day for lifecycle rules; shorter in tests
 }
+
+// AutoMemoryLimit is the MemoryLimit that stands for a share of the memory of the machine or the cgroup.
+const AutoMemoryLimit = -1
 
 // EncryptionS3 is S3's name for SSE-S3.
 const EncryptionS3 = "AES256"
@@ -136,7 +139,7 @@ func Default() Config {
 		LogLevel:          "info",
 		AccessLog:         "errors",
 		InlineLimit:       maxInlineLimit,
-		MemoryLimit:       160 << 20,
+		MemoryLimit:       AutoMemoryLimit,
 		CacheSize:         96 << 20,
 		ShutdownTimeout:   20 * time.Second,
 		DeleteGrace:       10 * time.Minute,
@@ -235,7 +238,7 @@ func (c *Config) Validate() error {
 	if c.InlineLimit < 0 || c.InlineLimit > maxInlineLimit {
 		return fmt.Errorf("inline-limit: %d bytes is not between 0 and 16KiB", c.InlineLimit)
 	}
-	if c.MemoryLimit < 0 || c.MemoryLimit > 0 && c.MemoryLimit < 64<<20 {
+	if c.MemoryLimit < AutoMemoryLimit || c.MemoryLimit > 0 && c.MemoryLimit < 64<<20 {
 		return fmt.Errorf("memory-limit: %d bytes is below 64MiB; 0 sets no limit", c.MemoryLimit)
 	}
 	if c.AuditSize < 1<<20 {

@@ -71,6 +71,17 @@ func (c *Config) Limits() Limits {
 	return l
 }
 
+// HeapLimit returns the soft limit of the Go heap in bytes, or 0 for none.
+func (c *Config) HeapLimit() int64 { return heapLimit(c.MemoryLimit, memory()) }
+
+// heapLimit resolves AutoMemoryLimit to a quarter of the memory. The rest is for the page cache and for VMs.
+func heapLimit(configured, memory int64) int64 {
+	if configured == AutoMemoryLimit {
+		return memory / 4
+	}
+	return configured
+}
+
 // memory returns the number of bytes that the process may use: the memory of the machine, or the limit of its control
 // groups if that is lower.
 func memory() int64 {

@@ -13,3 +13,16 @@ func TestLimitsStayWithinTheFileDescriptors(t *testing.T) {
 		}
 	}
 }
+
+func TestHeapLimitIsAShareOfTheMemoryUnlessItIsConfigured(t *testing.T) {
+	const gib = 1 << 30
+	auto := Default().MemoryLimit
+	for _, tc := range []struct{ configured, memory, want int64 }{
+		{auto, 64 * gib, 16 * gib}, {auto, gib, gib / 4}, {3 * gib, 4 * gib, 3 * gib}, {0, 4 * gib, 0},
+	} {
+		if got := heapLimit(tc.configured, tc.memory); got != tc.want {
+			t.Errorf("with the setting %d and %d bytes of memory the heap limit is %d, want %d",
+				tc.configured, tc.memory, got, tc.want)
+		}
+	}
+}

@@ -178,6 +178,16 @@ func assign(p, v any) error {
 			return fmt.Errorf("%q is not a time such as 30s or 5m", s)
 		}
 		*p = d
+	case *memoryLimit:
+		if s == "auto" {
+			*p = AutoMemoryLimit
+			return nil
+		}
+		n, err := parseSize(s)
+		if err != nil {
+			return err
+		}
+		*p = memoryLimit(n)
 	case *size:
 		n, err := parseSize(s)
 		if err != nil {

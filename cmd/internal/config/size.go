@@ -10,6 +10,9 @@ import (
 // size is a number of bytes. Its text may have a unit, which is a power of 1024.
 type size int64
 
+// memoryLimit is a size, or "auto" for AutoMemoryLimit.
+type memoryLimit int64
+
 var units = []struct {
 	suffix string
 	factor int64
@@ -62,6 +65,11 @@ func show(p any) string {
 			s = strings.TrimSuffix(s, "0m")
 		}
 		return s
+	case *memoryLimit:
+		if *p == AutoMemoryLimit {
+			return "auto"
+		}
+		return size(*p).String()
 	case *size:
 		return p.String()
 	}
