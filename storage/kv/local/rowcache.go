@@ -16,14 +16,63 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
+// The row cache.
+//
+// # Problem
+//
+// Most requests read a few small rows, such as the record of an object or a counter, or check that a key is absent. A
+// read from Pebble searches every memtable and every level, even if all blocks are cached. That was 17 % of the CPU
+// time of a HEAD. The row cache returns such rows with one hash lookup. The difficulty is that readers do not take the
+// lock of the shard: a reader can get a value from Pebble, lose the processor while a commit replaces that value, and
+// then put the old value into the cache.
+//
+// # Invariants
+//
+//  1. A usable row of the cache is exactly what Pebble would return: the stored value with its revision, or "absent".
+//     So the cache has no say in durability. Store.Get waits until a revision is durable, wherever the row came from.
+//  2. Each change of a shard goes through cachedReader.write, under the lock of the shard. The counter
+//     cachedReader.writes is incremented before and after the change, so the counter is odd during a write.
+//  3. A row enters the cache only if the counter was even before the read from Pebble, and still has that value while
+//     the reader holds the lock of the row's set.
+//  4. The bytes of a cached row are never modified, so a reader can use them after it has released the lock of the set.
+//
+// # Steps
+//
+// A read hashes the key to a set of four rows, which is kept in the order of use. After a miss, the read notes the
+// counter, reads from Pebble, and adds the row if invariant 3 allows that.
+//
+// A write makes the counter odd, removes its keys from their sets, applies the batch to Pebble, and makes the counter
+// even again. A reader with an old value is harmless in either order. If the reader locks the set before the write
+// does, the write removes the reader's row. If the reader comes later, it sees that the counter has changed, and adds
+// nothing. The price is that any write to a shard keeps all overlapping reads of that shard from filling the cache.
+//
+// A range deletion or an imported snapshot does not list its keys. Such a write sets cachedReader.cleared to the
+// counter, which makes all rows of the shard that were read earlier unusable, without visiting them.
+//
+// After a write, keepCounters caches the counters that the batch has changed, because the next addition reads them
+// again. A view uses a cached row only if the row's revision is not newer than the view. A view never trusts a cached
+// "absent", because the key may have been deleted after the view was taken.
+//
+// # Simpler ways, and why they fail
+//
+// Removing the keys without the counter is not enough. A read between the removal and the moment at which Pebble shows
+// the write would cache the old value for good. TestReadDuringWrite makes exactly that read.
+//
+// The first design had only Pebble's block cache. That cache saves reading and decompressing blocks, but not the
+// search. The change that added the row cache made HEAD 1.19 times as fast; without the cache it had 0.95 of the
+// earlier speed (docs/decisions/2026-12-25-row-cache.md).
+//
+// Caching rows of up to 18 KiB, so that small bodies fit, was tried too. Those rows had to borrow their memory from the
+// block cache and be swept by a timer, and the gain ended at about 48 MiB of objects
+// (docs/decisions/2026-12-27-optimizations-kept-and-removed.md).
+
 const (
 	maxCachedRow = 448 // bytes of key and value
 	rowsPerSet   = 4
 	cachePerSet  = 16 << 10 // bytes of Config.CacheBytes for each set; full sets take an eighth of that
 )
 
-// rowCache holds small rows that were read lately, and keys that were not found. A read
-// from Pebble searches every memtable and level, even if all blocks are cached.
+// rowCache holds small rows that were read lately, and keys that were not found. All shards share it.
 type rowCache struct {
 	seed maphash.Seed
 	sets []rowSet

@@ -87,8 +87,8 @@ func (p *packer) unpacked(e *raft.Log) *raft.Log {
 	return e
 }
 
-// decodeCommand returns the command of an entry. If it does not count, that is one that changes nothing. Its batch is b,
-// or nil.
+// decodeCommand returns the command of an entry. An entry of another term is decoded as a no-op. The batch of
+// the command is b, or nil.
 func decodeCommand(e *raft.Log, b *kv.Batch) (command, error) {
 	d := peer.Decoder{Rest: e.Data}
 	format := d.Uint()

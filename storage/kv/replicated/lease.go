@@ -12,6 +12,67 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
+// Leader leases and read leases.
+//
+// # Problem
+//
+// Every node serves reads from its own replica, and a read must see every commit that was acknowledged before the read
+// began. A follower cannot know by itself whether it has all commits. A leader cannot know either, because another
+// leader may have been elected while it was cut off. Without leases, each read would wait for a round trip from the
+// follower to the leader, and for another from the leader to a majority. Every request reads at least the control
+// shard, so every request would pay for both.
+//
+// A leader lease saves the second round trip. A read lease, which the leader grants to a follower, saves the first.
+//
+// # Invariants
+//
+//  1. A new leader commits nothing until leaseWait after its election (awaitOldLeases). So if a majority knew no later
+//     term at time T, no other leader commits anything before T + leaseTime. That interval is the leader lease. It
+//     does not depend on how the election came about, so it also holds when leadership is transferred.
+//  2. A lease is counted from the time at which the request for it was sent. A slow response only shortens the lease.
+//  3. A leader serves reads only after a command of its own term is applied (leadership.ready). Until then its commit
+//     index may lack commits of earlier terms.
+//  4. A read lease never outlasts the leader lease from which it was granted.
+//  5. No write is appended to the log while a follower may hold a read lease, and no read lease is granted while a
+//     write can still be committed.
+//  6. Nodes exchange durations, never times of day. The holder of a lease counts leaseTime, and the nodes that wait for
+//     its end count leaseWait, which is an eighth longer. So the clocks only have to run at about the same rate. A
+//     suspended machine or a wall clock that is set back ends the holder's lease (remaining).
+//
+// # Steps
+//
+// Renewing the leader lease: each response to a heartbeat carries the terms of all shards. The leader notes when it
+// sent the request (recordTerm), and its lease runs from the latest time that a majority of the voters has reached. If
+// a read finds the lease expired, or a follower finds less than half of it left, the leader asks the voters at once
+// (confirm).
+//
+// A read on the leader checks the lease, and waits until the state has reached the commit index.
+//
+// A read on a follower without a lease asks the leader for the commit index (group.requestReadPoint in read.go), and
+// waits until the follower's state has reached that index. Concurrent reads share one request, but only a request that
+// was sent after they began. If the shard was not written for leaseTime, the response also grants a read lease
+// (grant). Until that lease ends, reads on the follower need no message.
+//
+// A write first stops further grants, and then revokes the read leases (beginWrite). If a follower does not respond,
+// the write waits until that follower's lease has ended. A follower counts the revocations that it receives, and uses
+// a lease only if the count is the same as when it asked. So a grant that was overtaken by its revocation is void.
+//
+// A shard that is written all the time therefore has no read leases. Its writes pay nothing, and its followers pay one
+// round trip for each batch of reads. A shard that is rarely written serves reads without waiting, and its next write
+// pays one round trip, or up to leaseWait if a follower with a lease is unreachable.
+//
+// # Simpler ways, and why they fail
+//
+// The Raft library has VerifyLeader for this purpose. It counts the responses of nodes that do not vote, and responses
+// to heartbeats that were sent before the call. Either can confirm a leader that was already replaced.
+//
+// Trusting the library's view of who leads is not enough either. A leader that is cut off steps down only after
+// Config.Election, which is longer than a lease (TestLeaderAloneLosesItsLease).
+//
+// At first each shard renewed its leases with calls of its own. Reads then cost three nodes up to 1.20 times the CPU
+// time of a single server. Now one call renews the leases of all shards that two nodes share
+// (docs/decisions/2026-12-26-shared-lease-renewal.md).
+
 // The times of leases. All members must agree on them, so they are no settings.
 const (
 	// leaseTime is how long a leader may answer reads after a majority has said that it knows no later term.
@@ -34,10 +95,7 @@ func remaining(t time.Time) time.Duration {
 	return min(monotonic, wall)
 }
 
-// leadership is one term of this member as the leader of a shard.
-//
-// A new leader commits nothing for leaseWait. So for leaseTime after a majority has confirmed its term, a leader knows all
-// commits. While nobody writes, it passes that lease on to followers, and it takes their leases back before the next write.
+// leadership is one term of this node as the leader of a shard.
 type leadership struct {
 	g       *group
 	term    uint64
