@@ -17,9 +17,9 @@ mutant() { # name, file, sed script, package, tests, further flags
 }
 
 r=storage/kv/replicated long='-faults.histories 10'
-mutant 'a follower reads without asking' $r/read.go 's/if g.current() {/if true {/' $r 'TestLeases'
-mutant 'a write leaves leases in force' $r/lease.go 's/if none {/if none || true {/' $r 'TestLeases'
-mutant 'a new leader ignores old leases' $r/lease.go 's/l.elected); d > 0/l.elected); d > time.Hour/' $r 'TestLeases'
+mutant 'a follower reads without asking' $r/read.go 's/if g.current() {/if true {/' $r 'TestWriteWaitsForReadLeases'
+mutant 'a write leaves leases in force' $r/lease.go 's/if none {/if none || true {/' $r 'TestWriteWaitsForReadLeases'
+mutant 'a new leader ignores old leases' $r/lease.go 's/l.elected); d > 0/l.elected); d > time.Hour/' $r 'TestWriteWaitsForReadLeases'
 mutant 'a leader alone prolongs its lease' $r/lease.go 's,voters\[len(voters)/2\],voters[0],' $r TestLeaderAlone
 mutant 'a renewed lease is not taken back' $r/read.go 's/p, lease, _ = l.point(follower)/p, _, _ = l.point(""); lease = l.lease()/' $r TestLeasesAre
 mutant 'an unknown outcome is retried' $r/commit.go 's/|| errors.Is(err, peer.ErrUnreachable)/|| err != nil/' $r TestFaults "$long"
@@ -37,7 +37,7 @@ mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.
 mutant 'two candidates split the vote' $r/election.go 's/if !g.giveWay(string(req.ID)) || \(.*\) {/if false {/; /^\tg.giveWay/d' $r TestCandidates
 mutant 'a read waits for a lost leader' $r/election.go 's/(\*cancel)()//' $r TestFailover
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
-mutant 'the copy on a second machine is spare' storage/repair/replicate.go 's/ && !standsIn(rg, p, id)//' storage/repair TestReplicatorKeeps
+mutant 'the copy on a second machine is spare' storage/repair/replicate.go 's/ && !isNeededHandoff(rg, p, id)//' storage/repair TestReplicatorKeeps
 mutant 'a late connection is dropped' storage/peer/link.go 's/c.Release()/c.Close()/' storage/peer TestCallers
 mutant 'a listing is not current' storage/cluster/store.go 's/return s.current().View(/return s.Store.View(/' integration/cluster TestFaults '-faults.rounds 2'
 mutant 'bodies are not synced' storage/blob/group.go 's/s.grow.file.SyncData()/error(nil)/' integration/cluster TestFaults '-faults.power -faults.rounds 12'

@@ -183,8 +183,8 @@ func maps(m map[blobref.Ref][]byte) map[blobref.Ref][]byte {
 	return c
 }
 
-// TestCutOff: what a backup wrote before it was cut off is no backup, harms none, and is not written again.
-func TestCutOff(t *testing.T) {
+// TestInterruptedBackupIsHarmless: what a backup wrote before it was cut off is no backup, harms none, and is not written again.
+func TestInterruptedBackupIsHarmless(t *testing.T) {
 	r := newRig(t, 1)
 	r.put(20, 5<<20)
 	w := r.begin()
@@ -253,8 +253,8 @@ func TestDamage(t *testing.T) {
 	r.check(m, r.bodies)
 }
 
-// TestDamagedCopies: a copy that does not verify is replaced by another device's; without one the blob is named, and the others are there.
-func TestDamagedCopies(t *testing.T) {
+// TestDamagedReplicas: a copy that does not verify is replaced by another device's; without one the blob is named, and the others are there.
+func TestDamagedReplicas(t *testing.T) {
 	r := newRig(t, 2)
 	refs := r.put(8, 1<<20)
 	for i, d := range r.devices {
@@ -324,7 +324,7 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-func TestForeignFolder(t *testing.T) {
+func TestForeignDirectory(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "holiday.jpg"), nil, 0o600))
 	if _, err := backup.NewFolder(dir); err == nil || !strings.Contains(err.Error(), "holiday.jpg") {

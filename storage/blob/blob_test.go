@@ -148,7 +148,7 @@ func (r *rig) list() []blobref.Ref {
 
 var sizes = []int64{0, 1, 4095, 4096, 65535, 65536, 65537, 131072, 200_000, 262_144, 262_145, 700_001}
 
-func TestWriteRead(t *testing.T) {
+func TestWrittenBlobsCanBeRead(t *testing.T) {
 	for _, chunk := range []int{1 << 20, 65536, 65540, 4093, 777} {
 		for _, fs := range []string{"mem", "disk"} {
 			t.Run(fmt.Sprintf("%s/%d", fs, chunk), func(t *testing.T) {
@@ -221,7 +221,7 @@ func TestRanges(t *testing.T) {
 		t.Fatalf("ReadAt at the end = %d, %v", k, err)
 	}
 	// The reader returns the error of the sink unchanged, with the number of bytes that the sink accepted.
-	sink := &shortSink{room: 100_000, err: errors.New("sink is full")}
+	sink := &shortSink{bufferBlocks: 100_000, err: errors.New("sink is full")}
 	if n, err := rd.WriteRange(t.Context(), sink, 0, b.Size); n != 100_000 || !errors.Is(err, sink.err) {
 		t.Fatalf("WriteRange to a full sink = %d, %v", n, err)
 	}
@@ -233,13 +233,13 @@ func TestRanges(t *testing.T) {
 }
 
 type shortSink struct {
-	room int
-	err  error
+	bufferBlocks int
+	err          error
 }
 
 func (s *shortSink) Write(p []byte) (int, error) {
-	k := min(len(p), s.room)
-	s.room -= k
+	k := min(len(p), s.bufferBlocks)
+	s.bufferBlocks -= k
 	if k < len(p) {
 		return k, s.err
 	}
@@ -397,7 +397,7 @@ func TestEach(t *testing.T) {
 	}
 }
 
-func TestFolder(t *testing.T) {
+func TestDeviceDirectoryIsChecked(t *testing.T) {
 	ctx := t.Context()
 	for _, fs := range []struct {
 		name string

@@ -169,9 +169,9 @@ func TestCompactDamaged(t *testing.T) {
 	}
 }
 
-// TestNoSpace checks that a full device refuses writes but still allows reads and deletions, and accepts writes again when
+// TestFullDeviceStillReadsAndDeletes checks that a full device refuses writes but still allows reads and deletions, and accepts writes again when
 // there is free space.
-func TestNoSpace(t *testing.T) {
+func TestFullDeviceStillReadsAndDeletes(t *testing.T) {
 	fs := vfs.NewMem()
 	o := options(fs)
 	o.Reserve = 10 << 20

@@ -275,8 +275,8 @@ func settled(t *testing.T, o blob.Options, before, after *ledger) *ledger {
 	return l
 }
 
-// TestCrashWhileMade cuts the power while a device is created.
-func TestCrashWhileMade(t *testing.T) {
+// TestCrashWhileADeviceIsCreated cuts the power while a device is created.
+func TestCrashWhileADeviceIsCreated(t *testing.T) {
 	for i := range 20 {
 		fs := vfs.NewCrashableMem()
 		r := open(t, options(crashFS{fs}))

@@ -49,9 +49,9 @@ func readFile(t testing.TB, fs vfs.FS, name string) []byte {
 	return p
 }
 
-// TestBitFlips flips bits in every part of a region. Verify must find each of them. A read must find those in the data that
+// TestBitFlipsAreDetected flips bits in every part of a region. Verify must find each of them. A read must find those in the data that
 // it needs, and return only correct data before them.
-func TestBitFlips(t *testing.T) {
+func TestBitFlipsAreDetected(t *testing.T) {
 	fs := vfs.NewMem()
 	r := open(t, options(fs))
 	const size = 150_000 // three blocks
@@ -235,8 +235,8 @@ func TestLostSegments(t *testing.T) {
 	}
 }
 
-// TestIndexLost checks that the index is rebuilt from the segments after any damage to it.
-func TestIndexLost(t *testing.T) {
+// TestLostIndexIsRebuilt checks that the index is rebuilt from the segments after any damage to it.
+func TestLostIndexIsRebuilt(t *testing.T) {
 	fs := vfs.NewMem()
 	o := options(fs)
 	r := open(t, o)
@@ -418,8 +418,8 @@ func TestForgedRegion(t *testing.T) {
 	}
 }
 
-// TestTornTail checks a region whose trailer is on disk, but not its blocks. It must never be taken for a blob.
-func TestTornTail(t *testing.T) {
+// TestTornRegionIsNoBlob checks a region whose trailer is on disk, but not its blocks. It must never be taken for a blob.
+func TestTornRegionIsNoBlob(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	o := options(crashFS{fs})
 	r := open(t, o)

@@ -101,10 +101,10 @@ func (d *Device) open(ctx context.Context) error {
 		return fmt.Errorf("make folder: %w", err)
 	}
 	var err error
-	if d.lock, err = lockFolder(d.fs, d.fs.PathJoin(d.opts.Dir, "LOCK")); err != nil {
+	if d.lock, err = lockDir(d.fs, d.fs.PathJoin(d.opts.Dir, "LOCK")); err != nil {
 		return err
 	}
-	if err := claimFolder(d.fs, d.opts.Dir, d.opts.Device); err != nil {
+	if err := claimDir(d.fs, d.opts.Dir, d.opts.Device); err != nil {
 		return err
 	}
 	if err := d.fs.RemoveAll(d.snapshotDir()); err != nil {

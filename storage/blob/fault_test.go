@@ -145,8 +145,8 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestSyncFault checks that a device fails after a failed sync, because it is unknown which data is on disk.
-func TestSyncFault(t *testing.T) {
+// TestDeviceFailsAfterAFailedSync checks that a device fails after a failed sync, because it is unknown which data is on disk.
+func TestDeviceFailsAfterAFailedSync(t *testing.T) {
 	mem := vfs.NewMem()
 	var bad atomic.Bool
 	o := options(errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -299,8 +299,8 @@ func copyTree(t *testing.T, from, to vfs.FS, dir string) {
 	}
 }
 
-// TestGroupSync checks that concurrent writers share a sync.
-func TestGroupSync(t *testing.T) {
+// TestConcurrentWritersShareASync checks that concurrent writers share a sync.
+func TestConcurrentWritersShareASync(t *testing.T) {
 	slow := slowFS{vfs.NewMem()}
 	r := open(t, options(slow))
 	before := r.Usage().Syncs

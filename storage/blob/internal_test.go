@@ -110,7 +110,7 @@ func FuzzDecodeDevice(f *testing.F) {
 	f.Add([]byte(`{"format": 1, "device": 7, "created": "2026-01-01T00:00:00Z"}`))
 	f.Add([]byte(`{"format": 2}`))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		if j, err := decodeDevice(p); err == nil && (j.Device == 0 || j.Format != folderFormat) {
+		if j, err := decodeDevice(p); err == nil && (j.Device == 0 || j.Format != dirFormat) {
 			t.Errorf("%s accepted as %+v", p, j)
 		} else if err != nil && !errors.Is(err, errFormat) && !errors.Is(err, ErrNewerFormat) {
 			t.Errorf("%s: %v", p, err)
@@ -193,8 +193,8 @@ func TestSegmentNames(t *testing.T) {
 	}
 }
 
-// TestHandles checks that the number of open files is limited except for files in use, and that each file is closed once.
-func TestHandles(t *testing.T) {
+// TestOpenFilesAreLimited checks that the number of open files is limited except for files in use, and that each file is closed once.
+func TestOpenFilesAreLimited(t *testing.T) {
 	open, closed := 0, 0
 	c := newHandles(3, func(n uint32) (vfs.File, error) {
 		if n == 99 {

@@ -163,9 +163,9 @@ func (r *Reader) each(off, n int64, fn func([]byte) error) error {
 	block := off / blockSize
 	buf := r.d.bufs.getRun(min(last-block+1, maxRun) * stride)
 	defer r.d.bufs.put(buf)
-	room := int64(len(buf.p) / stride)
+	bufferBlocks := int64(len(buf.p) / stride)
 	for block <= last {
-		count := min(room, last-block+1)
+		count := min(bufferBlocks, last-block+1)
 		length := min(count*stride, blocksLen(size)-block*stride)
 		got, rerr := r.h.file.ReadAt(buf.p[:length], r.place.body()+block*stride)
 		good, bad := r.verify(buf.p[:got], block, count, rerr)

@@ -115,7 +115,7 @@ func (d *Device) setIndexAside() error {
 	if err := d.fs.Rename(d.indexDir(), aside); err != nil && !oserror.IsNotExist(err) {
 		return fmt.Errorf("set index aside: %w", err)
 	}
-	return syncFolder(d.fs, d.opts.Dir)
+	return syncDir(d.fs, d.opts.Dir)
 }
 
 // recoverSegments compares the segment files with their records, and scans the segments after their watermarks.

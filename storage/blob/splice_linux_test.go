@@ -51,9 +51,9 @@ func (s *pipeSink) WritePipe(fd, n int) (int, error) {
 	return n, nil
 }
 
-// TestSplice reads random ranges through pipes. The data must be equal to the written data, and reads must stop at the
+// TestSplicedRangesAreVerified reads random ranges through pipes. The data must be equal to the written data, and reads must stop at the
 // first damaged block.
-func TestSplice(t *testing.T) {
+func TestSplicedRangesAreVerified(t *testing.T) {
 	o := options(vfs.Default)
 	o.Dir, o.SegmentSize = filepath.Join(t.TempDir(), "dev"), 16<<20
 	r := open(t, o)

@@ -86,9 +86,9 @@ func (f traceFile) Preallocate(off, n int64) error {
 func (f traceFile) Sync() error     { f.fs.note(f.name, "sync"); return f.File.Sync() }
 func (f traceFile) SyncData() error { f.fs.note(f.name, "sync-data"); return f.File.SyncData() }
 
-// TestTrace compares the file operations of every call with a recorded list, so that changes of their order can be
+// TestFileOperationsKeepTheirOrder compares the file operations of every call with a recorded list, so that changes of their order can be
 // reviewed. Run it with -rewrite after a change.
-func TestTrace(t *testing.T) {
+func TestFileOperationsKeepTheirOrder(t *testing.T) {
 	tr := traceFS{vfs.NewMem(), new(sync.Mutex), new(strings.Builder)}
 	o := options(tr)
 	o.Preallocate = 256 << 10

@@ -30,13 +30,13 @@ const (
 
 // commitAll commits the replicas concurrently. It returns when the result is decided.
 func (w *Writer) commitAll(ctx context.Context) error {
-	c := &commitment{w: w, decided: make(chan struct{}), pending: len(w.copies)}
+	c := &commitment{w: w, decided: make(chan struct{}), pending: len(w.replicas)}
 	// The remaining replicas are committed even if the request ends.
 	rest := context.WithoutCancel(ctx)
 	if w.fan != nil {
 		w.fan.commit(rest, c)
 	} else {
-		for _, r := range w.copies {
+		for _, r := range w.replicas {
 			w.p.background.Go(func() {
 				if r.err == nil {
 					r.err = r.w.Commit(rest)

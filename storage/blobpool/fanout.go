@@ -74,7 +74,7 @@ type lane struct {
 func startFanout(w *Writer) *fanout {
 	f := &fanout{w: w}
 	w.p.fanouts.Add(1)
-	for _, r := range w.copies {
+	for _, r := range w.replicas {
 		l := &lane{r: r, queue: make(chan *chunk, queueLen)}
 		f.lanes = append(f.lanes, l)
 		w.p.background.Go(func() { f.run(l) })

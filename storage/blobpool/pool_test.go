@@ -175,7 +175,7 @@ func TestDeviceFailsDuringWrite(t *testing.T) {
 	}
 }
 
-func TestHandoffStandsIn(t *testing.T) {
+func TestHandoffReplacesAPrimary(t *testing.T) {
 	s := newSetup(t, 5, 3)
 	part := blobref.Partition(3)
 	down := s.primaries(part)[1]
@@ -242,7 +242,7 @@ func (s *setup) corrupt(id blobref.DeviceID, ref blobref.Ref, at int64) {
 	must(s.t, err)
 }
 
-func TestReadGoesOnWithTheNextCopy(t *testing.T) {
+func TestReadContinuesWithTheNextReplica(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	data := body(9, 3<<20)
 	ref := s.mustPut(5, data)
@@ -274,7 +274,7 @@ func TestReadGoesOnWithTheNextCopy(t *testing.T) {
 	}
 }
 
-func TestLoneDamagedCopyIsAnError(t *testing.T) {
+func TestOnlyReplicaDamagedIsAnError(t *testing.T) {
 	s := newSetup(t, 1, 1)
 	data := body(9, 1<<20)
 	ref := s.mustPut(5, data)
@@ -385,7 +385,7 @@ func TestStalledDevice(t *testing.T) {
 }
 
 // With one copy the pool adds nothing to a write: no goroutine, no allocation, no buffer.
-func TestOneCopyHasNoOverhead(t *testing.T) {
+func TestOneReplicaHasNoOverhead(t *testing.T) {
 	s := newSetup(t, 1, 1)
 	piece := make([]byte, 64<<10)
 	before := runtime.NumGoroutine()

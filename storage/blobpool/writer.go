@@ -13,15 +13,15 @@ import (
 // Writer writes a blob to its devices. It must not be used by several goroutines at once. The caller must call Commit or
 // Abort.
 type Writer struct {
-	p       *Pool
-	ref     blobref.Ref
-	view    *view // from which the devices were chosen
-	quorum  int
-	written int64
-	ended   bool
-	copies  []*replica
-	skipped []blobref.DeviceID // primaries that were skipped
-	fan     *fanout            // nil if the caller's goroutine writes all replicas
+	p        *Pool
+	ref      blobref.Ref
+	view     *view // from which the devices were chosen
+	quorum   int
+	written  int64
+	ended    bool
+	replicas []*replica
+	skipped  []blobref.DeviceID // primaries that were skipped
+	fan      *fanout            // nil if the caller's goroutine writes all replicas
 
 	first [1]*replica // memory for copies if there is only one replica
 	one   replica
@@ -52,7 +52,7 @@ func (p *Pool) CreateAs(ctx context.Context, ref blobref.Ref, owner blobref.Back
 		return nil, ErrClosed
 	}
 	w := &Writer{p: p, ref: ref}
-	w.copies = w.first[:0]
+	w.replicas = w.first[:0]
 	for {
 		v := p.view.Load()
 		err := w.start(ctx, v, owner)
@@ -67,7 +67,7 @@ func (p *Pool) CreateAs(ctx context.Context, ref blobref.Ref, owner blobref.Back
 		}
 		return nil, fmt.Errorf("blobpool: create in partition %d: %w", ref.Partition, err)
 	}
-	if len(w.copies) > 1 && ref.Size > directLimit {
+	if len(w.replicas) > 1 && ref.Size > directLimit {
 		w.fan = startFanout(w)
 	}
 	return w, nil
@@ -107,51 +107,51 @@ func (w *Writer) start(ctx context.Context, v *view, owner blobref.BackRef) erro
 			r = new(replica)
 		}
 		*r = replica{d: d, w: bw}
-		w.copies = append(w.copies, r)
+		w.replicas = append(w.replicas, r)
 	}
 	for _, id := range primaries {
 		try(id, false)
 	}
-	if len(w.copies) < len(primaries) && ctx.Err() == nil {
+	if len(w.replicas) < len(primaries) && ctx.Err() == nil {
 		all := slices.AppendSeq(slices.Clone(primaries), v.ring.Handoffs(w.ref.Partition))
-		for i := len(primaries); i < len(all) && len(w.copies) < len(primaries); i++ {
+		for i := len(primaries); i < len(all) && len(w.replicas) < len(primaries); i++ {
 			try(all[i], false)
 		}
-		for i := 0; i < len(all) && len(w.copies) < len(primaries); i++ {
+		for i := 0; i < len(all) && len(w.replicas) < len(primaries); i++ {
 			try(all[i], true)
 		}
 		for _, id := range primaries {
-			if !slices.ContainsFunc(w.copies, func(r *replica) bool { return r.d.id == id }) {
+			if !slices.ContainsFunc(w.replicas, func(r *replica) bool { return r.d.id == id }) {
 				w.skipped = append(w.skipped, id)
 			}
 		}
 	}
-	if len(w.copies) > 0 && !v.apart(w.copies) { // one more, on another machine
+	if len(w.replicas) > 0 && !v.apart(w.replicas) { // one more, on another machine
 		for _, id := range slices.AppendSeq(slices.Clone(primaries), v.ring.Handoffs(w.ref.Partition)) {
-			if !v.apart(w.copies) && v.node(id) != v.node(w.copies[0].d.id) {
+			if !v.apart(w.replicas) && v.node(id) != v.node(w.replicas[0].d.id) {
 				try(id, true)
 			}
 		}
 	}
-	if len(w.copies) >= w.quorum && v.apart(w.copies) {
+	if len(w.replicas) >= w.quorum && v.apart(w.replicas) {
 		return nil
 	}
-	n := len(w.copies)
+	n := len(w.replicas)
 	w.abandon()
 	return w.failure(ctx, n, errs)
 }
 
 func (w *Writer) has(d *device) bool {
-	return slices.ContainsFunc(w.copies, func(r *replica) bool { return r.d == d })
+	return slices.ContainsFunc(w.replicas, func(r *replica) bool { return r.d == d })
 }
 
 // abandon aborts all replicas before the writer was returned to the caller.
 func (w *Writer) abandon() {
-	for _, r := range w.copies {
+	for _, r := range w.replicas {
 		r.w.Abort()
 		r.done()
 	}
-	w.copies, w.skipped, w.one = w.first[:0], nil, replica{}
+	w.replicas, w.skipped, w.one = w.first[:0], nil, replica{}
 }
 
 // done releases the device.
@@ -199,7 +199,7 @@ func (w *Writer) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	left := 0
-	for _, r := range w.copies {
+	for _, r := range w.replicas {
 		if r.err != nil {
 			continue
 		}
@@ -219,7 +219,7 @@ func (w *Writer) Write(b []byte) (int, error) {
 
 func (w *Writer) errs() []error {
 	var errs []error
-	for _, r := range w.copies {
+	for _, r := range w.replicas {
 		if r.err != nil {
 			errs = append(errs, fmt.Errorf("device %d: %w", r.d.id, r.err))
 		}
@@ -238,8 +238,8 @@ func (w *Writer) Commit(ctx context.Context) error {
 		return fmt.Errorf("%w: %d bytes of %d", ErrSize, w.written, w.ref.Size)
 	}
 	w.ended = true
-	if len(w.copies) == 1 {
-		r := w.copies[0]
+	if len(w.replicas) == 1 {
+		r := w.replicas[0]
 		if r.err == nil {
 			r.err = r.w.Commit(ctx)
 			w.p.note(r.d, r.err)
@@ -279,7 +279,7 @@ func (w *Writer) Abort() {
 		w.fan.abort()
 		return
 	}
-	for _, r := range w.copies {
+	for _, r := range w.replicas {
 		r.w.Abort()
 		r.done()
 	}

@@ -23,6 +23,7 @@ const (
 	maxNameLen     = 300
 )
 
+// errBadName is recognized by its text when a node of an older version returns it, so the text must not change.
 var errBadName = fmt.Errorf("%w: the id or the name of the machine is empty or too long", ErrRefused)
 
 // Token is what a machine needs to join.
@@ -77,7 +78,7 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 	return tokenPrefix + base64.RawURLEncoding.EncodeToString(peer.Message{}.Bytes(n.Authority()).Bytes(secret).Bytes([]byte(addresses))), nil
 }
 
-type application struct {
+type joinRequest struct {
 	Secret []byte `json:"secret"`
 	Member Member `json:"member"`
 	Region string `json:"region"`
@@ -88,7 +89,7 @@ type application struct {
 	ComputeOnly *Member `json:"computeOnly,omitempty"`
 }
 
-func (a application) encode() []byte {
+func (a joinRequest) encode() []byte {
 	if a.Member.ComputeOnly {
 		a.Member, a.ComputeOnly = Member{}, new(a.Member)
 	}
@@ -105,13 +106,13 @@ type Admission struct {
 
 // Join asks the members of a token to admit this machine, which must be listening at its address.
 func Join(ctx context.Context, t Token, self Member, region string) (a Admission, failure error) {
-	request := application{Secret: t.secret, Member: self, Region: region, Version: kv.ProgramVersion}.encode()
+	request := joinRequest{Secret: t.secret, Member: self, Region: region, Version: kv.ProgramVersion}.encode()
 	for _, address := range t.Addresses {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-		answer, err := peer.CallJoin(ctx, address, t.Authority, request)
+		response, err := peer.CallJoin(ctx, address, t.Authority, request)
 		cancel()
 		if err == nil {
-			err = json.Unmarshal(answer, &a)
+			err = json.Unmarshal(response, &a)
 			return a, err
 		}
 		if self.ComputeOnly && errors.Is(err, peer.RemoteError(errBadName.Error())) {
@@ -130,7 +131,7 @@ func (n *Node) announce(ctx context.Context) {
 	if m := r.Find(n.ID()); m == nil || m.Address == n.cfg.Self.Address {
 		return
 	}
-	request := application{Member: n.cfg.Self}.encode()
+	request := joinRequest{Member: n.cfg.Self}.encode()
 	for _, m := range r.Storing() {
 		if _, err := n.Call(ctx, m.ID, peer.Join, request); err == nil {
 			return
@@ -139,7 +140,7 @@ func (n *Node) announce(ctx context.Context) {
 }
 
 func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
-	var a application
+	var a joinRequest
 	if err := json.Unmarshal(request, &a); err != nil {
 		return nil, err
 	}
@@ -173,14 +174,14 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		return nil, err
 	}
 	n.cfg.Logger.Info("member admitted", "member", m.ID, "address", m.Address)
-	answer := Admission{Secret: n.cfg.Secret, Files: n.cfg.Files, Seeds: make(map[string]string)}
+	response := Admission{Secret: n.cfg.Secret, Files: n.cfg.Files, Seeds: make(map[string]string)}
 	for _, m := range r.Storing() {
-		answer.Seeds[m.ID] = m.Address
+		response.Seeds[m.ID] = m.Address
 	}
-	return json.Marshal(answer)
+	return json.Marshal(response)
 }
 
-func (n *Node) admit(r *Roster, a *application) error {
+func (n *Node) admit(r *Roster, a *joinRequest) error {
 	at := slices.IndexFunc(r.Invitations, func(i invitation) bool { return i.Hash == hashOf(a.Secret) && time.Now().Before(i.Expires) })
 	switch have := r.Find(a.Member.ID); {
 	case at < 0:

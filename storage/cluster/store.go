@@ -41,20 +41,20 @@ type Store struct {
 	program kv.Version   // kv.ProgramVersion, except in tests
 	version atomic.Int64 // of the cluster, as far as this node knows
 
-	mu        sync.Mutex
-	caches    atomic.Pointer[[]*kv.Subscription]
-	tenure    context.Context // done while this server is not the coordinator
-	endTenure context.CancelFunc
-	appointed chan struct{} // closed and replaced when it becomes the coordinator
+	mu                sync.Mutex
+	caches            atomic.Pointer[[]*kv.Subscription]
+	coordinating      context.Context // done while this server is not the coordinator
+	stopCoordinating  context.CancelFunc
+	becameCoordinator chan struct{} // closed and replaced when it becomes the coordinator
 }
 
 var _ kv.Shared = (*Store)(nil)
 
 // NewStore returns the store of a server that is alone until a [Node] says otherwise.
 func NewStore(state *local.Store) *Store {
-	s := &Store{Store: state, program: kv.ProgramVersion, appointed: make(chan struct{})}
+	s := &Store{Store: state, program: kv.ProgramVersion, becameCoordinator: make(chan struct{})}
 	s.caches.Store(new([]*kv.Subscription))
-	s.tenure, s.endTenure = context.WithCancel(context.Background())
+	s.coordinating, s.stopCoordinating = context.WithCancel(context.Background())
 	return s
 }
 
@@ -165,17 +165,17 @@ func (s *Store) CatchUp(ctx context.Context) error {
 func (s *Store) Coordinate(ctx context.Context, work func(context.Context)) {
 	for ctx.Err() == nil {
 		s.mu.Lock()
-		tenure, appointed := s.tenure, s.appointed
+		coordinating, becameCoordinator := s.coordinating, s.becameCoordinator
 		s.mu.Unlock()
-		if tenure.Err() == nil {
+		if coordinating.Err() == nil {
 			run, cancel := context.WithCancel(ctx)
-			stop := context.AfterFunc(tenure, cancel)
+			stop := context.AfterFunc(coordinating, cancel)
 			work(run)
 			stop()
 			cancel()
 		}
 		select {
-		case <-appointed:
+		case <-becameCoordinator:
 		case <-ctx.Done():
 		}
 	}
@@ -191,10 +191,10 @@ func (s *Store) setCoordinator(is bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !is {
-		s.endTenure()
-	} else if s.tenure.Err() != nil {
-		s.tenure, s.endTenure = context.WithCancel(context.Background())
-		close(s.appointed)
-		s.appointed = make(chan struct{})
+		s.stopCoordinating()
+	} else if s.coordinating.Err() != nil {
+		s.coordinating, s.stopCoordinating = context.WithCancel(context.Background())
+		close(s.becameCoordinator)
+		s.becameCoordinator = make(chan struct{})
 	}
 }

@@ -207,7 +207,7 @@ func TestOlderProgramIsNotAdmitted(t *testing.T) {
 		{1, ``, nil}, {1, `"version":2,`, nil}, {2, `"version":2,`, nil}, {2, `"version":3,`, nil},
 		{2, ``, ErrRefused}, {3, `"version":2,`, ErrRefused},
 	} {
-		var a application
+		var a joinRequest
 		if err := json.Unmarshal([]byte(`{`+tc.field+`"member":{"id":"new","name":"new","address":"new:1"}}`), &a); err != nil {
 			t.Fatal(err)
 		}

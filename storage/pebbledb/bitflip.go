@@ -5,9 +5,9 @@ import (
 	"math/bits"
 )
 
-// mendChunk repairs a single flipped bit in the chunk at the beginning of b, which is the rest of a block. The checksum of a
+// repairChunk repairs a single flipped bit in the chunk at the beginning of b, which is the rest of a block. The checksum of a
 // chunk shows which bit it was. left is the number of durable bytes of the log from here on.
-func mendChunk(b []byte, number uint32, left int64) bool {
+func repairChunk(b []byte, number uint32, left int64) bool {
 	if left == recycleHeader && len(b) >= recycleHeader {
 		copy(b, trailer(number))
 		return true

@@ -23,15 +23,15 @@ const (
 
 // markerValue returns the latest value of a marker; "" if there is none.
 func markerValue(names []string, marker string) (value string) {
-	youngest := uint64(0)
+	newest := uint64(0)
 	for _, name := range names {
 		rest, ok := strings.CutPrefix(name, "marker."+marker+".")
 		if !ok {
 			continue
 		}
 		text, v, ok := strings.Cut(rest, ".")
-		if n, err := strconv.ParseUint(text, 10, 64); ok && err == nil && n >= youngest {
-			youngest, value = n, v
+		if n, err := strconv.ParseUint(text, 10, 64); ok && err == nil && n >= newest {
+			newest, value = n, v
 		}
 	}
 	return value

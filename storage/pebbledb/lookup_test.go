@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-func TestFiltered(t *testing.T) {
+func TestGetFilteredAgreesWithGet(t *testing.T) {
 	o := &pebble.Options{FS: vfs.NewMem()}
 	o.Levels[0].FilterPolicy = bloom.FilterPolicy(10)
 	db, err := pebble.Open("db", o)

@@ -37,7 +37,7 @@ func Repair(fsys vfs.FS, dir string, accept bool, log *slog.Logger) (*Report, er
 	}
 	r := &Report{Damaged: c.tables, Version: c.version}
 	for _, l := range c.logs {
-		if err := c.mendLog(l, accept, r); err != nil {
+		if err := c.repairLog(l, accept, r); err != nil {
 			return nil, err
 		}
 		if accept {
@@ -55,7 +55,7 @@ func Repair(fsys vfs.FS, dir string, accept bool, log *slog.Logger) (*Report, er
 	return r, nil
 }
 
-func (c *checker) mendLog(l fileMark, accept bool, r *Report) error {
+func (c *checker) repairLog(l fileMark, accept bool, r *Report) error {
 	name := fmt.Sprintf("%06d.log", l.Number)
 	p, err := c.read(name)
 	if err != nil {
@@ -72,7 +72,7 @@ func (c *checker) mendLog(l fileMark, accept bool, r *Report) error {
 		if s.end >= l.Size {
 			break
 		}
-		if bits == 64 || s.end >= int64(len(p)) || !mendChunk(p[s.end:min(int64(len(p)), s.end/blockSize*blockSize+blockSize)], number, l.Size-s.end) {
+		if bits == 64 || s.end >= int64(len(p)) || !repairChunk(p[s.end:min(int64(len(p)), s.end/blockSize*blockSize+blockSize)], number, l.Size-s.end) {
 			return c.salvage(name, p, l, s.end, accept, r)
 		}
 	}
@@ -162,7 +162,7 @@ func chunkAt(b []byte, number uint32) (chunkPart, []byte) {
 
 // encodeLog encodes records as a closed log, in the format without sync offsets.
 func encodeLog(records [][]byte, number uint32) (p []byte) {
-	room := func() int { return blockSize - len(p)%blockSize }
+	leftInBlock := func() int { return blockSize - len(p)%blockSize }
 	chunk := func(kind byte, payload []byte) {
 		at := len(p)
 		p = append(p, make([]byte, recycleHeader)...)
@@ -174,10 +174,10 @@ func encodeLog(records [][]byte, number uint32) (p []byte) {
 	}
 	for _, rec := range records {
 		for first := true; first || len(rec) > 0; first = false {
-			if room() < syncHeader {
-				p = append(p, make([]byte, room())...)
+			if leftInBlock() < syncHeader {
+				p = append(p, make([]byte, leftInBlock())...)
 			}
-			n := min(len(rec), room()-recycleHeader)
+			n := min(len(rec), leftInBlock()-recycleHeader)
 			kind := byte(7) // middle
 			switch last := n == len(rec); {
 			case first && last:
@@ -191,8 +191,8 @@ func encodeLog(records [][]byte, number uint32) (p []byte) {
 			rec = rec[n:]
 		}
 	}
-	if room() < syncHeader {
-		p = append(p, make([]byte, room())...)
+	if leftInBlock() < syncHeader {
+		p = append(p, make([]byte, leftInBlock())...)
 	}
 	return append(p, trailer(number)...)
 }

@@ -29,16 +29,16 @@ const (
 
 // Conn is a connection during one call. It must not be used by several goroutines at once.
 type Conn struct {
-	raw     corked
-	tls     *tls.Conn
-	buffers *sync.Pool
-	link    *link // nil at the end that answers
-	member  string
-	limit   int
-	header  [headerLen]byte
-	ctx     context.Context
-	unbind  func() bool
-	answer  *frameBuffer // see AnswerBuffer
+	raw      corked
+	tls      *tls.Conn
+	buffers  *sync.Pool
+	link     *link // nil at the end that answers
+	nodeID   string
+	limit    int
+	header   [headerLen]byte
+	ctx      context.Context
+	unbind   func() bool
+	response *frameBuffer // see AnswerBuffer
 
 	idleSince time.Time // guarded by link.mu
 }
@@ -97,7 +97,7 @@ func newConn(raw net.Conn, buffers *sync.Pool, side func(net.Conn, *tls.Config) 
 }
 
 // Member returns the id of the other end; "" if it is no member.
-func (c *Conn) Member() string { return c.member }
+func (c *Conn) Member() string { return c.nodeID }
 
 func (c *Conn) bind(ctx context.Context) {
 	c.ctx, c.unbind = ctx, context.AfterFunc(ctx, func() { _ = c.raw.Close() })
@@ -125,11 +125,11 @@ func (c *Conn) buffer() *frameBuffer {
 
 // AnswerBuffer returns empty memory for a handler's answer of up to n bytes. It is reused when the answer has been sent.
 func (c *Conn) AnswerBuffer(n int) Message {
-	if c.answer == nil {
-		c.answer = c.buffer()
+	if c.response == nil {
+		c.response = c.buffer()
 	}
-	c.answer.plain = slices.Grow(c.answer.plain[:0], n)
-	return c.answer.plain
+	c.response.plain = slices.Grow(c.response.plain[:0], n)
+	return c.response.plain
 }
 
 func (c *Conn) write(kind byte, p []byte) error {
@@ -198,7 +198,7 @@ func (c *Conn) Receive(buf []byte) ([]byte, error) {
 func (c *Conn) Finish() ([]byte, error) {
 	p, err := c.Receive(nil)
 	if err == nil && c.link != nil {
-		c.link.answered.Store(true)
+		c.link.responded.Store(true)
 	}
 	c.end(err == nil)
 	return p, err

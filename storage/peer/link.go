@@ -29,7 +29,7 @@ type link struct {
 	life        context.Context
 	cancel      context.CancelFunc
 	down        atomic.Bool
-	answered    atomic.Bool   // a call since the last ping, which spares the next one
+	responded   atomic.Bool   // a call since the last ping, which spares the next one
 	used        atomic.Bool   // a call was begun since the last look
 	wake        chan struct{} // tells that used was set
 	dials       chan struct{} // has a value for each dial
@@ -72,7 +72,7 @@ func (l *link) watch() {
 			l.n.cfg.Logger.Info("member answers", "member", l.id, "address", l.address)
 		}
 		if errors.Is(err, ErrRemoved) {
-			l.n.expelled.Store(true)
+			l.n.selfRemoved.Store(true)
 		}
 		if err != nil {
 			l.closeAll()
@@ -119,10 +119,10 @@ func (l *link) markUsed() {
 }
 
 func (l *link) ping() error {
-	if l.answered.Swap(false) && !l.down.Load() {
+	if l.responded.Swap(false) && !l.down.Load() {
 		return nil
 	}
-	defer l.answered.Store(false)
+	defer l.responded.Store(false)
 	ctx, cancel := context.WithTimeout(l.life, l.n.cfg.Timeout)
 	defer cancel()
 	c, err := l.open(ctx, ping, nil)
@@ -212,7 +212,7 @@ func (l *link) dial(deadline time.Time) (*Conn, error) {
 		return nil, err
 	}
 	c := newConn(raw, &l.n.buffers, tls.Client, l.n.identity.client(l.id))
-	c.link, c.member = l, l.id
+	c.link, c.nodeID = l, l.id
 	l.mu.Lock()
 	l.all[c] = true
 	l.mu.Unlock()

@@ -58,9 +58,9 @@ const (
 
 // Limits for connections that have not proved to be of a member.
 const (
-	maxStrangers    = 256
-	strangerTimeout = 30 * time.Second
-	strangerFrame   = 64 << 10
+	maxUnauthenticated     = 256
+	unauthenticatedTimeout = 30 * time.Second
+	unauthenticatedFrame   = 64 << 10
 )
 
 // ErrUnreachable means that a call was not sent.
@@ -71,7 +71,8 @@ type RemoteError string
 
 func (e RemoteError) Error() string { return string(e) }
 
-// ErrRemoved is the answer to all calls of a member that was removed.
+// ErrRemoved is the response to all calls of a node that was removed. Nodes of all versions recognize it by its text,
+// so the text must not change.
 const ErrRemoved RemoteError = "this member was removed from the cluster"
 
 // Handler answers a call. It may exchange further frames on c before it returns the last one. It owns request.
@@ -89,14 +90,14 @@ type Config struct {
 
 // Node is this member's end of all connections. It is safe for concurrent use.
 type Node struct {
-	cfg       Config
-	identity  *identity
-	handlers  [math.MaxUint8 + 1]atomic.Pointer[Handler]
-	removed   atomic.Pointer[[]string]
-	pings     atomic.Pointer[map[string]Pings]
-	expelled  atomic.Bool
-	strangers atomic.Int32
-	buffers   sync.Pool
+	cfg             Config
+	identity        *identity
+	handlers        [math.MaxUint8 + 1]atomic.Pointer[Handler]
+	removed         atomic.Pointer[[]string]
+	pings           atomic.Pointer[map[string]Pings]
+	selfRemoved     atomic.Bool
+	unauthenticated atomic.Int32
+	buffers         sync.Pool
 
 	life   context.Context
 	cancel context.CancelFunc
@@ -143,7 +144,7 @@ func (n *Node) ID() string { return n.cfg.ID }
 func (n *Node) Authority() []byte { return n.identity.authority }
 
 // Removed reports whether another member has said that this one was removed.
-func (n *Node) Removed() bool { return n.expelled.Load() }
+func (n *Node) Removed() bool { return n.selfRemoved.Load() }
 
 // Handle sets the handler of a method.
 func (n *Node) Handle(m Method, h Handler) { n.handlers[m].Store(&h) }
@@ -230,8 +231,8 @@ func (n *Node) accept() {
 		switch {
 		case err != nil:
 			Sleep(n.life, 50*time.Millisecond) // out of file descriptors, or closed
-		case n.strangers.Add(1) > maxStrangers:
-			n.strangers.Add(-1)
+		case n.unauthenticated.Add(1) > maxUnauthenticated:
+			n.unauthenticated.Add(-1)
 			_ = raw.Close()
 		default:
 			n.tasks.Go(func() { n.serve(raw) })
@@ -241,47 +242,47 @@ func (n *Node) accept() {
 
 // serve answers the calls of one connection.
 func (n *Node) serve(raw net.Conn) {
-	known := sync.OnceFunc(func() { n.strangers.Add(-1) })
+	known := sync.OnceFunc(func() { n.unauthenticated.Add(-1) })
 	defer known()
 	defer raw.Close()
 	defer context.AfterFunc(n.life, func() { _ = raw.Close() })()
 	c := newConn(raw, &n.buffers, tls.Server, n.identity.server())
-	_ = raw.SetDeadline(time.Now().Add(strangerTimeout))
+	_ = raw.SetDeadline(time.Now().Add(unauthenticatedTimeout))
 	if c.tls.Handshake() != nil {
 		return
 	}
 	if certs := c.tls.ConnectionState().PeerCertificates; len(certs) > 0 {
-		c.member = certs[0].Subject.CommonName
+		c.nodeID = certs[0].Subject.CommonName
 		_ = raw.SetDeadline(time.Time{})
 		known()
 	} else {
-		c.limit = strangerFrame
+		c.limit = unauthenticatedFrame
 	}
 	for {
 		kind, request, err := c.read(nil)
 		if err != nil {
 			return
 		}
-		answer, err := n.answer(c, Method(kind), request)
+		response, err := n.response(c, Method(kind), request)
 		if err != nil {
 			_ = c.write(frameError, []byte(err.Error()))
 			return // frames of the call may be unread
 		}
-		if c.Send(answer) != nil || c.member == "" {
+		if c.Send(response) != nil || c.nodeID == "" {
 			return
 		}
-		if c.answer != nil {
-			n.buffers.Put(c.answer)
-			c.answer = nil
+		if c.response != nil {
+			n.buffers.Put(c.response)
+			c.response = nil
 		}
 	}
 }
 
-func (n *Node) answer(c *Conn, m Method, request []byte) ([]byte, error) {
+func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 	switch {
-	case c.member == "" && m != Join:
+	case c.nodeID == "" && m != Join:
 		return nil, errors.New("only members may call this")
-	case slices.Contains(*n.removed.Load(), c.member):
+	case slices.Contains(*n.removed.Load(), c.nodeID):
 		return nil, ErrRemoved
 	case n.handlers[m].Load() == nil:
 		return nil, fmt.Errorf("method %d is not served", m)

@@ -40,7 +40,7 @@ func start(t *testing.T, id, secret string) (*peer.Node, string) {
 	return n, l.Addr().String()
 }
 
-func TestCallsReachOnlyTheMemberThatTheyName(t *testing.T) {
+func TestCallsReachOnlyTheNodeThatTheyName(t *testing.T) {
 	a, _ := start(t, "a", "ours")
 	b, atB := start(t, "b", "ours")
 	_, atX := start(t, "x", "theirs")
@@ -62,7 +62,7 @@ func TestCallsReachOnlyTheMemberThatTheyName(t *testing.T) {
 	}
 }
 
-func TestStrangersCanOnlyAskToJoin(t *testing.T) {
+func TestUnauthenticatedClientsCanOnlyAskToJoin(t *testing.T) {
 	a, address := start(t, "a", "ours")
 	x, _ := start(t, "x", "theirs")
 	if got, err := peer.CallJoin(t.Context(), address, a.Authority(), []byte("hello")); err != nil || string(got) != "hello" {

@@ -75,7 +75,7 @@ func (r *Repairer) auditBlob(ctx context.Context, id blobref.DeviceID, ref blobr
 		r.repeats.about(ctx, slog.LevelWarn, "blob cannot be audited", id, "blob", ref.ID, "err", err)
 	case bad != nil:
 		res.Corrupt++
-		changed, err := r.heal(ctx, damageOf(ref, id, bad))
+		changed, err := r.repairDamage(ctx, damageOf(ref, id, bad))
 		switch {
 		case err == nil && changed:
 			res.Repaired++

@@ -238,12 +238,12 @@ func TestRandomChangesUnderTraffic(t *testing.T) {
 			for _, u := range mc.m.Pool().Usage() {
 				t.Logf("device %d: %d blobs", u.Device.ID, u.Blob.Blobs)
 			}
-			copies := int64(0)
+			replicas := int64(0)
 			for _, u := range mc.m.Pool().Usage() {
-				copies += u.Blob.Blobs
+				replicas += u.Blob.Blobs
 			}
-			if want := int64(len(tr.want) * mc.m.Ring().Width()); copies != want && tr.failed.Load() == 0 {
-				t.Errorf("%d copies of %d blobs: want %d", copies, len(tr.want), want)
+			if want := int64(len(tr.want) * mc.m.Ring().Width()); replicas != want && tr.failed.Load() == 0 {
+				t.Errorf("%d copies of %d blobs: want %d", replicas, len(tr.want), want)
 			}
 			t.Logf("%d writes, %d refused, %d reads, %d blobs left", tr.writes.Load(), tr.failed.Load(), tr.reads.Load(), len(tr.want))
 			if tr.failed.Load() > tr.writes.Load()/5 {

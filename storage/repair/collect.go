@@ -51,8 +51,8 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 	}
 	// Postponed entries are always returned first. So ask for more entries, to get those after them.
 	const most = 1 << 16
-	for ask := r.cfg.CollectBatch; ; {
-		entries, err := r.source.Due(ctx, now, ask)
+	for limit := r.cfg.CollectBatch; ; {
+		entries, err := r.source.Due(ctx, now, limit)
 		if err != nil {
 			return res, fmt.Errorf("repair: collector entries: %w", err)
 		}
@@ -71,11 +71,11 @@ func (r *Repairer) CollectOnce(ctx context.Context, now time.Time) (CollectResul
 			}
 			r.counters.CollectedEntries.Add(int64(len(done)))
 		}
-		if len(entries) < ask || ask >= most {
+		if len(entries) < limit || limit >= most {
 			r.counters.CollectPostponed.Add(int64(res.Postponed))
 			return res, nil
 		}
-		ask = min(res.Postponed+r.cfg.CollectBatch, most)
+		limit = min(res.Postponed+r.cfg.CollectBatch, most)
 	}
 }
 

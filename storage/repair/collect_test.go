@@ -27,7 +27,7 @@ func TestCollector(t *testing.T) {
 	mc.start()
 	on := make(map[blobref.DeviceID][]blobref.Ref)
 	for _, ref := range refsOf(mc.fill(80)) {
-		id := mc.copies(ref)[0]
+		id := mc.replicas(ref)[0]
 		on[id] = append(on[id], ref)
 	}
 	refs := slices.Concat(on[1][:4], on[2][:8])
@@ -48,7 +48,7 @@ func TestCollector(t *testing.T) {
 		if deleted := i >= 4 && i < 10; deleted != errors.Is(err, blobpool.ErrNotFound) {
 			t.Errorf("blob %d: %v", i, err)
 		}
-		if n := len(mc.copies(ref)); n != 1 && !(i >= 4 && i < 10 && n == 0) {
+		if n := len(mc.replicas(ref)); n != 1 && !(i >= 4 && i < 10 && n == 0) {
 			t.Errorf("blob %d has %d copies", i, n)
 		}
 	}
@@ -83,8 +83,8 @@ func TestCollectorWaitsForDevicesThatAreDown(t *testing.T) {
 	must(t, mc.m.Pool().AddDevice(dev))
 	_, err = mc.rep.CollectOnce(mc.ctx, time.Now())
 	must(t, err)
-	if mc.src.left() != 0 || len(mc.copies(refs[0])) != 0 {
-		t.Errorf("%d entries left, copies on %v", mc.src.left(), mc.copies(refs[0]))
+	if mc.src.left() != 0 || len(mc.replicas(refs[0])) != 0 {
+		t.Errorf("%d entries left, copies on %v", mc.src.left(), mc.replicas(refs[0]))
 	}
 }
 
@@ -113,7 +113,7 @@ func TestOrphans(t *testing.T) {
 		t.Errorf("%+v", res)
 	}
 	for i, ref := range refs {
-		if n := len(mc.copies(ref)); (n == 0) != (i < 2) {
+		if n := len(mc.replicas(ref)); (n == 0) != (i < 2) {
 			t.Errorf("blob %d has %d copies", i, n)
 		}
 	}

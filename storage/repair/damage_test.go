@@ -61,7 +61,7 @@ func (mc *machine) wound(id blobref.DeviceID, hurt func(*machine, vfs.FS, string
 	mc.segments(id, func(path string, file vfs.File) { hurt(mc, mc.disks[d.Hint], path, file) })
 }
 
-func TestOneOfThreeDevicesIsHurt(t *testing.T) {
+func TestOneOfThreeDevicesIsDamaged(t *testing.T) {
 	for i, w := range wounds {
 		for j, restart := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s restart=%v", w.name, restart), func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestDamageMetByReadsIsRepairedAtOnce(t *testing.T) {
 	mc.checkPlaced(want)
 }
 
-func TestLoneDeviceReportsDamageAndKeepsTheCopy(t *testing.T) {
+func TestSingleDeviceReportsDamageAndKeepsTheReplica(t *testing.T) {
 	mc := newMachine(t, 1, 1)
 	want := mc.fill(20)
 	mc.wound(1, wounds[0].hurt)
@@ -165,7 +165,7 @@ func TestLoneDeviceReportsDamageAndKeepsTheCopy(t *testing.T) {
 }
 
 // Both copies of a blob are bad: neither is set aside.
-func TestTheLastCopiesAreKept(t *testing.T) {
+func TestTheLastReplicasAreKept(t *testing.T) {
 	mc := newMachine(t, 2, 2)
 	want := mc.fill(5)
 	mc.settle()

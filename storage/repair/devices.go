@@ -172,14 +172,14 @@ func (m *Manager) Reopen(ctx context.Context, id blobref.DeviceID) error {
 	defer m.mu.Unlock()
 	if m.mu.repairer != nil {
 		m.mu.repairer.Wake()
-		m.mu.repairer.auditIfHurt()
+		m.mu.repairer.auditIfDamaged()
 	}
 	return nil
 }
 
-// settled is called when all blobs are on the devices that a version of the ring assigns to them. If the ring needs further
+// converged is called when all blobs are on the devices that a version of the ring assigns to them. If the ring needs further
 // steps, it makes the next one at once. It does not have to wait for the window in which a partition is not moved again.
-func (m *Manager) settled(version uint64) {
+func (m *Manager) converged(version uint64) {
 	m.mu.Lock()
 	rg := m.mu.ring
 	idle := rg.Version() != version || m.mu.rested == version || m.mu.closed

@@ -148,7 +148,7 @@ func (m *Manager) Attach(r *Repairer) {
 	m.mu.repairer = r
 	m.mu.Unlock()
 	r.store = m.cfg.Store
-	r.onSettled(m.settled)
+	r.onConverged(m.converged)
 	if r.cfg.FailAfter > 0 {
 		r.onTick(m.failBroken(r.cfg.FailAfter))
 	}

@@ -130,10 +130,10 @@ func TestRestartWithADiskMissing(t *testing.T) {
 }
 
 // The disk that a drained device is to move to cannot write: nothing is given up.
-func TestDrainToASickDisk(t *testing.T) {
+func TestDrainToAFaultyDisk(t *testing.T) {
 	mc := newMachine(t, 2, 1)
 	want := mc.fill(30)
-	mc.setSick("disk1", true)
+	mc.setFaulty("disk1", true)
 	mc.change(func(b *ring.Builder) error { return b.Drain(1) })
 	before := mc.m.Pool().Usage()[0].Blob.Blobs
 	for range 3 {
@@ -154,7 +154,7 @@ func TestDrainToASickDisk(t *testing.T) {
 			t.Fatalf("%v", err)
 		}
 	}
-	mc.setSick("disk1", false)
+	mc.setFaulty("disk1", false)
 	must(t, mc.m.Reopen(mc.ctx, 2))
 	mc.settle()
 	mc.checkPlaced(want)
@@ -287,7 +287,7 @@ func TestCancelledPass(t *testing.T) {
 }
 
 // Zones count more than machines, so a machine with disks in three zones gets all primaries of some partitions.
-func TestReplicatorKeepsTheCopyOnASecondMachine(t *testing.T) {
+func TestReplicatorKeepsTheReplicaOnASecondNode(t *testing.T) {
 	mc := newMachine(t, 1, 3)
 	var far blobref.DeviceID
 	for i, node := range []string{"n", "n", "far"} {
@@ -306,7 +306,7 @@ func TestReplicatorKeepsTheCopyOnASecondMachine(t *testing.T) {
 		must(t, err)
 	}
 	for _, ref := range refs {
-		if on := mc.copies(ref); !slices.Contains(on, far) {
+		if on := mc.replicas(ref); !slices.Contains(on, far) {
 			t.Fatalf("a blob is only on the devices %v of one machine", on)
 		}
 	}

@@ -43,10 +43,10 @@ type Repairer struct {
 
 	mu struct {
 		sync.Mutex
-		cancel  context.CancelFunc
-		done    sync.WaitGroup
-		settled []func(version uint64) // called after a pass that has found all blobs on the right devices
-		ticks   []func(ctx context.Context, now time.Time)
+		cancel    context.CancelFunc
+		done      sync.WaitGroup
+		converged []func(version uint64) // called after a pass that has found all blobs on the right devices
+		ticks     []func(ctx context.Context, now time.Time)
 	}
 }
 
@@ -109,12 +109,12 @@ func (r *Repairer) WakeAudit() {
 	}
 }
 
-// onSettled adds a function that is called after a pass that has found all blobs on the right devices. Its argument is the
+// onConverged adds a function that is called after a pass that has found all blobs on the right devices. Its argument is the
 // version of the ring.
-func (r *Repairer) onSettled(f func(version uint64)) {
+func (r *Repairer) onConverged(f func(version uint64)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.settled = append(r.mu.settled, f)
+	r.mu.converged = append(r.mu.converged, f)
 }
 
 // onTick adds a function that is called regularly while the workers run, often enough for FailAfter. It must be called
@@ -139,7 +139,7 @@ func (r *Repairer) Start() {
 			r.mu.done.Go(func() { r.loop(ctx, name, interval, wake, f) })
 		}
 	}
-	r.mu.done.Go(func() { r.mend(ctx) })
+	r.mu.done.Go(func() { r.repairReported(ctx) })
 	if r.cfg.ReplicateInterval > 0 {
 		r.mu.done.Go(func() { kv.Coordinate(ctx, r.store, r.replicate) })
 	}
@@ -164,11 +164,11 @@ func (r *Repairer) Start() {
 		})
 	}
 	r.Wake()
-	r.auditIfHurt()
+	r.auditIfDamaged()
 }
 
-// auditIfHurt requests an audit if segment files are missing. Their blobs must be copied from other devices.
-func (r *Repairer) auditIfHurt() {
+// auditIfDamaged requests an audit if segment files are missing. Their blobs must be copied from other devices.
+func (r *Repairer) auditIfDamaged() {
 	for _, u := range r.pool.Usage() {
 		if u.Blob.Missing > 0 {
 			r.log.Error("segment files are missing", "device", u.Device.ID, "files", u.Blob.Missing)
@@ -239,14 +239,14 @@ func (r *Repairer) replicate(ctx context.Context) {
 	}
 }
 
-// mend processes damage reports.
-func (r *Repairer) mend(ctx context.Context) {
+// repairReported processes damage reports.
+func (r *Repairer) repairReported(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case d := <-r.damage:
-			if _, err := r.heal(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnrepairable) {
+			if _, err := r.repairDamage(ctx, d); err != nil && ctx.Err() == nil && !errors.Is(err, ErrUnrepairable) {
 				r.counters.Errors.Add(1)
 				r.repeats.about(ctx, slog.LevelError, "repair of a damaged blob failed", d.Device, "blob", d.Ref.ID, "err", err)
 			}

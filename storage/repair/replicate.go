@@ -38,13 +38,13 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	defer r.passes.replicate.Unlock()
 	wakes := r.wakes.Load()
 	rg := r.pool.Ring()
-	var unsettled uint64
+	var unconverged uint64
 	res := PassResult{Version: rg.Version()}
 	for p := range rg.Partitions() {
 		if p%64 == 0 {
-			unsettled = r.unsettled(ctx, blobref.Partition(p))
+			unconverged = r.unconverged(ctx, blobref.Partition(p))
 		}
-		if unsettled&(1<<(p%64)) == 0 && ctx.Err() == nil {
+		if unconverged&(1<<(p%64)) == 0 && ctx.Err() == nil {
 			continue
 		}
 		if err := r.replicatePartition(ctx, blobref.Partition(p), &res); err != nil {
@@ -57,18 +57,18 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	r.served.Store(wakes)
 	if res.Clean() && r.pool.Ring().Version() == res.Version {
 		r.mu.Lock()
-		settled := slices.Clone(r.mu.settled)
+		converged := slices.Clone(r.mu.converged)
 		r.mu.Unlock()
-		for _, f := range settled {
+		for _, f := range converged {
 			f(res.Version)
 		}
 	}
 	return res, nil
 }
 
-// unsettled returns a bit for each of 64 partitions that is clear if there is nothing to do in it: it is empty, or its blobs
+// unconverged returns a bit for each of 64 partitions that is clear if there is nothing to do in it: it is empty, or its blobs
 // are on its primaries and nowhere else. That takes one call per device instead of 64.
-func (r *Repairer) unsettled(ctx context.Context, first blobref.Partition) (bits uint64) {
+func (r *Repairer) unconverged(ctx context.Context, first blobref.Partition) (bits uint64) {
 	if !r.pool.Shared() {
 		return ^bits
 	}
@@ -110,7 +110,7 @@ type holders struct {
 
 // scan returns the blobs of a partition on all attached devices, sorted by ID. blind are the devices that could not be read,
 // so it is unknown what they have.
-func (r *Repairer) scan(ctx context.Context, p blobref.Partition) (found []holders, blind []blobref.DeviceID, err error) {
+func (r *Repairer) scan(ctx context.Context, p blobref.Partition) (found []holders, unreadable []blobref.DeviceID, err error) {
 	byID := make(map[blobref.ID]int)
 	for _, id := range r.pool.Attached() {
 		dev, release, ok := r.pool.Acquire(id)
@@ -133,11 +133,11 @@ func (r *Repairer) scan(ctx context.Context, p blobref.Partition) (found []holde
 		}
 		if err != nil {
 			r.repeats.about(ctx, slog.LevelWarn, "device cannot be listed", id, "err", err)
-			blind = append(blind, id)
+			unreadable = append(unreadable, id)
 		}
 	}
 	slices.SortFunc(found, func(a, b holders) int { return bytes.Compare(a.ref.ID[:], b.ref.ID[:]) })
-	return found, blind, nil
+	return found, unreadable, nil
 }
 
 // replicatePartition creates missing replicas, and then deletes those that are on other devices and no longer needed.
@@ -150,31 +150,31 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 	if r.nothingToDo(rg) {
 		return nil
 	}
-	found, blind, err := r.scan(ctx, p)
+	found, unreadable, err := r.scan(ctx, p)
 	if err != nil {
 		return err
 	}
-	for _, id := range blind {
+	for _, id := range unreadable {
 		if d, _ := rg.Device(id); r.pool.Shared() && d.State != ring.Failed && res.Left == 0 {
 			res.Left++ // it may have the only replica of a blob
 		}
 	}
 	primaries := rg.Devices(p)
 	var mu sync.Mutex // guards spare and res
-	spare := make(map[blobref.DeviceID][]blobref.Ref)
+	surplus := make(map[blobref.DeviceID][]blobref.Ref)
 	var g errgroup.Group
 	g.SetLimit(r.cfg.ReplicateParallel)
 	for _, h := range found {
 		res.Blobs++
 		g.Go(func() error {
-			copied, missing := r.fill(ctx, h, primaries, blind)
+			copied, missing := r.fill(ctx, h, primaries, unreadable)
 			mu.Lock()
 			defer mu.Unlock()
 			res.Copied += int64(copied)
 			res.Left += int64(missing)
 			for _, id := range h.ids {
-				if missing == 0 && !slices.Contains(primaries, id) && !standsIn(rg, p, id) {
-					spare[id] = append(spare[id], h.ref)
+				if missing == 0 && !slices.Contains(primaries, id) && !isNeededHandoff(rg, p, id) {
+					surplus[id] = append(surplus[id], h.ref)
 				}
 			}
 			return nil
@@ -184,7 +184,7 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	for id, refs := range spare {
+	for id, refs := range surplus {
 		// Another coordinator with another ring might rely on the replicas that this one takes for spare.
 		if r.pool.Shared() && (!kv.Coordinates(ctx, r.store) || r.pool.Ring() != rg) {
 			res.Left += int64(len(refs))
@@ -201,9 +201,9 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 	return nil
 }
 
-// standsIn reports whether a device must keep its replicas of a partition because all primaries are on one other machine.
+// isNeededHandoff reports whether a device must keep its replicas of a partition because all primaries are on one other machine.
 // Writes put a replica there, so that they survive the loss of that machine.
-func standsIn(rg *ring.Ring, p blobref.Partition, id blobref.DeviceID) bool {
+func isNeededHandoff(rg *ring.Ring, p blobref.Partition, id blobref.DeviceID) bool {
 	d, _ := rg.Device(id)
 	first, _ := rg.Device(rg.Devices(p)[0])
 	return d.Node != first.Node && d.State != ring.Draining && d.Weight > 0 && rg.Quorum() > 1 && rg.OnOneNode(p)
@@ -217,12 +217,12 @@ func (r *Repairer) nothingToDo(rg *ring.Ring) bool {
 
 // fill copies a blob to the primaries that do not have it. missing is the number of those that still do not have it
 // afterwards, or of which this is unknown.
-func (r *Repairer) fill(ctx context.Context, h holders, primaries, blind []blobref.DeviceID) (copied, missing int) {
+func (r *Repairer) fill(ctx context.Context, h holders, primaries, unreadable []blobref.DeviceID) (copied, missing int) {
 	for _, id := range primaries {
 		if slices.Contains(h.ids, id) {
 			continue
 		}
-		if slices.Contains(blind, id) || ctx.Err() != nil {
+		if slices.Contains(unreadable, id) || ctx.Err() != nil {
 			missing++
 			continue
 		}

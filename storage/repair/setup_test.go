@@ -43,10 +43,10 @@ type machine struct {
 	cfg   repair.ManagerConfig
 	rcfg  repair.Config
 
-	mu    sync.Mutex
-	disks map[string]vfs.FS // by path; nil is a disk that is pulled out
-	sick  map[string]bool   // disks that cannot write segment files
-	root  string            // where disks are folders of the real file system; "" keeps them in memory
+	mu     sync.Mutex
+	disks  map[string]vfs.FS // by path; nil is a disk that is pulled out
+	faulty map[string]bool   // disks that cannot write segment files
+	root   string            // where disks are folders of the real file system; "" keeps them in memory
 
 	m    *repair.Manager
 	rep  *repair.Repairer
@@ -66,7 +66,7 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 	kc.FS, kc.Shards, kc.ReserveBytes = vfs.NewMem(), 2, 0
 	store, err := local.Open(kc)
 	must(t, err)
-	mc := &machine{t: t, root: root, ctx: ctx, store: store, disks: make(map[string]vfs.FS), sick: make(map[string]bool), src: &source{}, live: &liveness{}}
+	mc := &machine{t: t, root: root, ctx: ctx, store: store, disks: make(map[string]vfs.FS), faulty: make(map[string]bool), src: &source{}, live: &liveness{}}
 	mc.cfg = repair.ManagerConfig{
 		Store: store, Pool: blobpool.DefaultConfig(),
 		Ring:       ring.Config{Power: 5, Replicas: replicas, Overload: 0.1, Window: time.Hour, Salt: 1},
@@ -114,16 +114,16 @@ func (mc *machine) openDevice(ctx context.Context, d ring.Device) (blobpool.Devi
 func (mc *machine) fault(path string, op errorfs.Op) error {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	if mc.sick[path] && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, "segments") {
+	if mc.faulty[path] && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, "segments") {
 		return syscall.EIO
 	}
 	return nil
 }
 
-func (mc *machine) setSick(path string, sick bool) {
+func (mc *machine) setFaulty(path string, faulty bool) {
 	mc.mu.Lock()
 	defer mc.mu.Unlock()
-	mc.sick[path] = sick
+	mc.faulty[path] = faulty
 }
 
 func (mc *machine) start() {
@@ -180,8 +180,8 @@ func (mc *machine) get(ref blobref.Ref) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// copies verifies every copy and lists the devices of the good ones.
-func (mc *machine) copies(ref blobref.Ref) (ids []blobref.DeviceID) {
+// replicas verifies every copy and lists the devices of the good ones.
+func (mc *machine) replicas(ref blobref.Ref) (ids []blobref.DeviceID) {
 	for _, id := range mc.m.Pool().Attached() {
 		dev, release, ok := mc.m.Pool().Acquire(id)
 		if !ok {
@@ -214,7 +214,7 @@ func (mc *machine) checkPlaced(want map[blobref.Ref][]byte) {
 			mc.t.Errorf("blob %s: %d bytes of %d, %v", ref.ID, len(got), len(data), err)
 			continue
 		}
-		if have, want := mc.copies(ref), sorted(rg.Devices(ref.Partition)); !slices.Equal(have, want) {
+		if have, want := mc.replicas(ref), sorted(rg.Devices(ref.Partition)); !slices.Equal(have, want) {
 			mc.t.Errorf("blob %s in partition %d: good copies on %v, want %v", ref.ID, ref.Partition, have, want)
 		}
 	}

@@ -55,10 +55,10 @@ func (r request) append(m peer.Message) peer.Message {
 
 // Serve keeps the files as the [Set] at the other end says, until the connection ends or a request fails.
 func (f Files) Serve(c *peer.Conn) (err error) {
-	var frame, answer []byte
+	var frame, response []byte
 	kept := map[string]bool{}
 	for {
-		if err := c.Send(answer); err != nil { // the first one accepts the connection
+		if err := c.Send(response); err != nil { // the first one accepts the connection
 			return err
 		}
 		if frame, err = c.Receive(frame); err != nil {
@@ -69,7 +69,7 @@ func (f Files) Serve(c *peer.Conn) (err error) {
 		if d.Err != nil {
 			return d.Err
 		}
-		if answer, err = f.do(r); err != nil {
+		if response, err = f.do(r); err != nil {
 			return err
 		}
 		switch r.op {
@@ -91,7 +91,7 @@ func (f Files) has(name string) bool {
 	return strings.HasPrefix(name, f.Prefix) && !strings.Contains(name, "/") && !strings.HasSuffix(name, incomplete)
 }
 
-func (f Files) do(r request) (answer peer.Message, err error) {
+func (f Files) do(r request) (response peer.Message, err error) {
 	path := filepath.Join(f.Dir, r.name)
 	switch {
 	case r.op == opPing:
@@ -99,9 +99,9 @@ func (f Files) do(r request) (answer peer.Message, err error) {
 	case r.op == opList:
 		sizes, err := f.sizes()
 		for name, size := range sizes {
-			answer = answer.Bytes([]byte(name)).Uint(uint64(size))
+			response = response.Bytes([]byte(name)).Uint(uint64(size))
 		}
-		return answer, err
+		return response, err
 	case r.op == opFlush && r.name == "":
 		return nil, flush(f.Dir)
 	case !f.has(r.name):
@@ -111,7 +111,7 @@ func (f Files) do(r request) (answer peer.Message, err error) {
 	case opSums:
 		data := make([]byte, stretchSize)
 		_, next, err := readStretch(path, data, r.offset)
-		return answer.Uint(uint64(next)).Bytes(sums(data)), err
+		return response.Uint(uint64(next)).Bytes(sums(data)), err
 	case opWrite:
 		return nil, with(path, os.O_WRONLY, func(file *os.File) error {
 			_, err := file.WriteAt(r.data, r.offset)

@@ -12,9 +12,9 @@ import (
 )
 
 const (
-	answerLimit = 20 * time.Second // for the copy to answer a request
-	recordLimit = 5 * time.Second  // for a change of the record
-	recordPause = time.Second      // after a failure of that, changes fail at once, so that a queue of them ends soon
+	responseTimeout = 20 * time.Second // for the copy to answer a request
+	recordLimit     = 5 * time.Second  // for a change of the record
+	recordPause     = time.Second      // after a failure of that, changes fail at once, so that a queue of them ends soon
 )
 
 // ErrClosed is the error of a Set that was closed, or whose files could not be flushed.
@@ -74,7 +74,7 @@ func (s *Set) InSync() bool {
 	if !s.equal {
 		return false
 	}
-	_, err := s.ask(request{op: opPing})
+	_, err := s.call(request{op: opPing})
 	return err == nil
 }
 
@@ -129,7 +129,7 @@ func (s *Set) forward(ctx context.Context, r request) error {
 			return err
 		}
 	}
-	if _, err := s.ask(r); err != nil {
+	if _, err := s.call(r); err != nil {
 		return s.distrust(ctx)
 	}
 	return nil
@@ -153,12 +153,12 @@ func (s *Set) distrust(ctx context.Context) error {
 	return nil
 }
 
-// ask sends a request to the copy, and disconnects it after an error.
-func (s *Set) ask(r request) (answer []byte, err error) {
-	defer s.link.Expect(answerLimit)()
+// call sends a request to the copy, and disconnects it after an error.
+func (s *Set) call(r request) (response []byte, err error) {
+	defer s.link.Expect(responseTimeout)()
 	s.frame = r.append(s.frame[:0])
 	if err = s.link.Send(s.frame); err == nil {
-		answer, err = s.link.Receive(nil)
+		response, err = s.link.Receive(nil)
 	}
 	if cap(s.frame) > 2*stretchSize {
 		s.frame = nil
@@ -166,7 +166,7 @@ func (s *Set) ask(r request) (answer []byte, err error) {
 	if err != nil {
 		s.disconnect()
 	}
-	return answer, err
+	return response, err
 }
 
 func (s *Set) disconnect() {

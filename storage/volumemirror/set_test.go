@@ -21,7 +21,7 @@ import (
 // method is the method on which the test serves the mirror.
 const method peer.Method = 200
 
-var errAway = errors.New("the record is away")
+var errUnreachable = errors.New("the record is away")
 
 // pair is a set with its copy and its record.
 type pair struct {
@@ -31,7 +31,7 @@ type pair struct {
 	serving       sync.Mutex
 	cut           func() // ends the connection
 
-	inSync, away atomic.Bool
+	inSync, unreachable atomic.Bool
 }
 
 func check(t *testing.T, err error) {
@@ -67,8 +67,8 @@ func (p *pair) restart() {
 		p.Close()
 	}
 	p.Set = volumemirror.NewSet(p.first, func(context.Context) error {
-		if p.away.Load() {
-			return errAway
+		if p.unreachable.Load() {
+			return errUnreachable
 		}
 		p.inSync.Store(false)
 		return nil
@@ -112,7 +112,7 @@ func (p *pair) wantEqual(t *testing.T) {
 	}
 }
 
-func TestNoChangeWithoutCopyOrRecord(t *testing.T) {
+func TestNoChangeWithoutMirrorOrRecord(t *testing.T) {
 	faults := map[string]func(*testing.T, *pair){
 		"connection lost": func(_ *testing.T, p *pair) { p.cut() },
 		"restarted":       func(_ *testing.T, p *pair) { p.restart() },
@@ -120,7 +120,7 @@ func TestNoChangeWithoutCopyOrRecord(t *testing.T) {
 		"unknown outcome": func(t *testing.T, p *pair) {
 			p.cut()
 			check(t, p.Write(t.Context(), "v.0", []byte("f"), 0))
-			if err := p.sync(t.Context(), errAway); !errors.Is(err, errAway) {
+			if err := p.sync(t.Context(), errUnreachable); !errors.Is(err, errUnreachable) {
 				t.Fatal(err)
 			}
 		},
@@ -136,15 +136,15 @@ func TestNoChangeWithoutCopyOrRecord(t *testing.T) {
 	for fault, hurt := range faults {
 		for name, change := range changes {
 			t.Run(fault+"/"+name, func(t *testing.T) {
-				for _, away := range []bool{false, true} {
+				for _, unreachable := range []bool{false, true} {
 					p := newPair(t)
 					check(t, p.sync(ctx, nil))
 					hurt(t, p)
-					p.away.Store(away)
-					if err := change(p); (err != nil) != away || p.inSync.Load() != away {
-						t.Errorf("record away %v: error %v, recorded as in sync: %v", away, err, p.inSync.Load())
+					p.unreachable.Store(unreachable)
+					if err := change(p); (err != nil) != unreachable || p.inSync.Load() != unreachable {
+						t.Errorf("record away %v: error %v, recorded as in sync: %v", unreachable, err, p.inSync.Load())
 					}
-					if now := content(t, p.first); away && (len(now) != 1 || string(now["v.0"]) != "first") {
+					if now := content(t, p.first); unreachable && (len(now) != 1 || string(now["v.0"]) != "first") {
 						t.Errorf("a change that failed has left %q", now)
 					}
 				}
@@ -153,14 +153,14 @@ func TestNoChangeWithoutCopyOrRecord(t *testing.T) {
 	}
 }
 
-func TestCopyInSyncIsNotMended(t *testing.T) {
+func TestMirrorInSyncIsNotRepaired(t *testing.T) {
 	p := newPair(t)
 	check(t, p.sync(t.Context(), nil))
-	p.away.Store(true)
+	p.unreachable.Store(true)
 	p.restart()
 	check(t, p.sync(t.Context(), nil)) // an equal copy is never stale
 	check(t, os.WriteFile(filepath.Join(p.first.Dir, "v.0"), []byte("older"), 0o600))
-	if err := p.sync(t.Context(), nil); !errors.Is(err, errAway) || string(content(t, p.second)["v.0"]) != "first" {
+	if err := p.sync(t.Context(), nil); !errors.Is(err, errUnreachable) || string(content(t, p.second)["v.0"]) != "first" {
 		t.Fatalf("error %v, copy %q", err, content(t, p.second))
 	}
 }
@@ -227,7 +227,7 @@ func TestOtherNamesAreRefused(t *testing.T) {
 }
 
 // A file that the copy has lost is missed without a write, and sent again though it was sent before.
-func TestCopyLosesFile(t *testing.T) {
+func TestMirrorLosesFile(t *testing.T) {
 	p, ctx := newPair(t), t.Context()
 	check(t, errors.Join(p.sync(ctx, nil), p.Put(ctx, "v.1", nil), p.Remove(ctx, "v.1")))
 	before := p.InSync()

@@ -35,7 +35,7 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync fun
 	}
 	var sizes, had map[string]int64
 	err := step(func() (err error) {
-		sizes, had, err = s.mendSizes(ctx)
+		sizes, had, err = s.repairSizes(ctx)
 		return err
 	})
 	data := make([]byte, stretchSize)
@@ -45,7 +45,7 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync fun
 		}
 		for at := int64(0); at < size && err == nil; {
 			err = step(func() (err error) {
-				at, err = s.mendStretch(ctx, name, data, at, size)
+				at, err = s.repairRange(ctx, name, data, at, size)
 				return err
 			})
 		}
@@ -62,7 +62,7 @@ func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync fun
 }
 
 func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
-	done := c.Expect(answerLimit)
+	done := c.Expect(responseTimeout)
 	_, err := c.Receive(nil)
 	if done(); err != nil {
 		return err
@@ -74,25 +74,25 @@ func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
 	})
 }
 
-// mend changes only the copy.
-func (s *Set) mend(ctx context.Context, r request) error {
+// repair changes only the copy.
+func (s *Set) repair(ctx context.Context, r request) error {
 	if err := s.distrust(ctx); err != nil {
 		return err
 	}
-	_, err := s.ask(r)
+	_, err := s.call(r)
 	if s.unsynced += len(r.data); err == nil && s.unsynced >= flushEvery {
-		_, err = s.ask(request{op: opFlush, name: r.name})
+		_, err = s.call(request{op: opFlush, name: r.name})
 	}
 	s.unsynced %= flushEvery
 	return err
 }
 
-// mendSizes gives the copy the same names and sizes, and returns them and those that it had.
-func (s *Set) mendSizes(ctx context.Context) (mine, theirs map[string]int64, err error) {
+// repairSizes gives the copy the same names and sizes, and returns them and those that it had.
+func (s *Set) repairSizes(ctx context.Context) (mine, theirs map[string]int64, err error) {
 	if mine, err = s.files.sizes(); err != nil {
 		return nil, nil, err
 	}
-	list, err := s.ask(request{op: opList})
+	list, err := s.call(request{op: opList})
 	theirs = map[string]int64{}
 	for d := (peer.Decoder{Rest: list}); len(d.Rest) > 0; err = d.Err {
 		name := string(d.Bytes())
@@ -100,30 +100,30 @@ func (s *Set) mendSizes(ctx context.Context) (mine, theirs map[string]int64, err
 	}
 	for name := range theirs {
 		if _, ok := mine[name]; !ok && err == nil {
-			err = s.mend(ctx, request{op: opRemove, name: name})
+			err = s.repair(ctx, request{op: opRemove, name: name})
 		}
 	}
 	for name, size := range mine {
 		if have, ok := theirs[name]; (!ok || have != size) && err == nil {
-			err = s.mend(ctx, request{op: opResize, name: name, length: size})
+			err = s.repair(ctx, request{op: opResize, name: name, length: size})
 		}
 	}
 	return mine, theirs, err
 }
 
-// mendStretch sends the blocks of a stretch that differ, and returns the offset of the next one in which either has data.
-func (s *Set) mendStretch(ctx context.Context, name string, data []byte, offset, size int64) (int64, error) {
+// repairRange sends the blocks of a stretch that differ, and returns the offset of the next one in which either has data.
+func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset, size int64) (int64, error) {
 	n, next, err := readStretch(filepath.Join(s.files.Dir, name), data, offset)
 	if errors.Is(err, fs.ErrNotExist) { // removed meanwhile
 		return size, nil
 	} else if err != nil {
 		return 0, err
 	}
-	answer, err := s.ask(request{op: opSums, name: name, offset: offset})
+	response, err := s.call(request{op: opSums, name: name, offset: offset})
 	if err != nil {
 		return 0, err
 	}
-	d := peer.Decoder{Rest: answer}
+	d := peer.Decoder{Rest: response}
 	next = min(next, int64(d.Uint()))
 	mine, theirs := sums(data), d.Bytes()
 	if len(theirs) != len(mine) || next < offset+stretchSize {
@@ -134,9 +134,9 @@ func (s *Set) mendStretch(ctx context.Context, name string, data []byte, offset,
 		switch {
 		case bytes.Equal(mine[sum:][:sha256.Size], theirs[sum:][:sha256.Size]):
 		case bytes.Count(block, []byte{0}) == len(block):
-			err = s.mend(ctx, request{op: opZero, name: name, offset: offset + int64(at), length: int64(len(block))})
+			err = s.repair(ctx, request{op: opZero, name: name, offset: offset + int64(at), length: int64(len(block))})
 		default:
-			err = s.mend(ctx, request{op: opWrite, name: name, offset: offset + int64(at), data: block})
+			err = s.repair(ctx, request{op: opWrite, name: name, offset: offset + int64(at), data: block})
 		}
 	}
 	return next - next%blockSize, err
@@ -150,7 +150,7 @@ func (s *Set) trust(ctx context.Context, inSync func(context.Context) error) err
 	}
 	sizes[""] = 0 // the folder
 	for name := range sizes {
-		if _, err := s.ask(request{op: opFlush, name: name}); err != nil {
+		if _, err := s.call(request{op: opFlush, name: name}); err != nil {
 			return err
 		}
 	}

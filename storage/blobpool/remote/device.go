@@ -28,7 +28,7 @@ const (
 // Device implements blobpool.Remote.
 type Device struct {
 	node   *peer.Node
-	member string
+	nodeID string
 	id     blobref.DeviceID
 	prefix peer.Message // of all requests
 	usage  atomic.Pointer[blob.Usage]
@@ -42,12 +42,12 @@ type Device struct {
 var _ blobpool.Remote = (*Device)(nil)
 
 // Open returns a device of another member, which may be away. The caller must call Close.
-func Open(node *peer.Node, member string, id blobref.DeviceID) *Device {
-	return open(node, member, id, nil)
+func Open(node *peer.Node, nodeID string, id blobref.DeviceID) *Device {
+	return open(node, nodeID, id, nil)
 }
 
-func open(node *peer.Node, member string, id blobref.DeviceID, prefix peer.Message) *Device {
-	d := &Device{node: node, member: member, id: id, prefix: prefix, chunks: sync.Pool{New: newChunk}}
+func open(node *peer.Node, nodeID string, id blobref.DeviceID, prefix peer.Message) *Device {
+	d := &Device{node: node, nodeID: nodeID, id: id, prefix: prefix, chunks: sync.Pool{New: newChunk}}
 	d.usage.Store(new(blob.Usage))
 	d.life, d.cancel = context.WithCancel(context.Background())
 	d.polling.Go(d.poll)
@@ -57,9 +57,9 @@ func open(node *peer.Node, member string, id blobref.DeviceID, prefix peer.Messa
 func (d *Device) poll() {
 	for pause := time.Duration(0); peer.Sleep(d.life, pause); {
 		u := *d.usage.Load()
-		answer, err := d.call(d.life, d.request(opUsage, blobref.Ref{}))
+		response, err := d.call(d.life, d.request(opUsage, blobref.Ref{}))
 		if u.Failed, pause = err, usageEvery/10; err == nil {
-			u, pause = decodeUsage(answer), usageEvery
+			u, pause = decodeUsage(response), usageEvery
 		}
 		d.usage.Store(&u)
 	}
@@ -69,7 +69,7 @@ func (d *Device) poll() {
 func (d *Device) ID() blobref.DeviceID { return d.id }
 
 // Up implements blobpool.Remote.
-func (d *Device) Up() bool { return d.node.Up(d.member) && d.usage.Load().Failed == nil }
+func (d *Device) Up() bool { return d.node.Up(d.nodeID) && d.usage.Load().Failed == nil }
 
 // Usage implements blobpool.Device.
 func (d *Device) Usage() blob.Usage { return *d.usage.Load() }
@@ -86,7 +86,7 @@ func (d *Device) request(op uint64, ref blobref.Ref) peer.Message {
 }
 
 func (d *Device) call(ctx context.Context, request []byte) (*peer.Decoder, error) {
-	c, err := d.node.Open(ctx, d.member, method, request)
+	c, err := d.node.Open(ctx, d.nodeID, method, request)
 	if err != nil {
 		return nil, err
 	}
@@ -106,13 +106,13 @@ func finish(c *peer.Conn) (*peer.Decoder, error) {
 		return nil, err
 	}
 	c.Release()
-	answer := &peer.Decoder{Rest: p}
-	return answer, decodeStatus(answer)
+	response := &peer.Decoder{Rest: p}
+	return response, decodeStatus(response)
 }
 
 // stream makes a call, and passes its frames of data to fn.
 func (d *Device) stream(ctx context.Context, request []byte, fn func([]byte) error) error {
-	c, err := d.node.Open(ctx, d.member, method, request)
+	c, err := d.node.Open(ctx, d.nodeID, method, request)
 	if err != nil {
 		return err
 	}
@@ -150,12 +150,12 @@ func (d *Device) Delete(ctx context.Context, refs ...blobref.Ref) error {
 
 // Stat implements blobpool.Device.
 func (d *Device) Stat(ctx context.Context, ref blobref.Ref) (blob.Info, error) {
-	answer, err := d.call(ctx, d.request(opStat, ref))
+	response, err := d.call(ctx, d.request(opStat, ref))
 	if err != nil {
 		return blob.Info{}, err
 	}
-	in := decodeInfo(answer)
-	return in, answer.Err
+	in := decodeInfo(response)
+	return in, response.Err
 }
 
 // Each implements blobpool.Device.
@@ -236,8 +236,8 @@ func (r reader) ReadAt(p []byte, off int64) (int, error) {
 // Create implements blobpool.Device. It sends nothing, so that the pool reaches its devices in parallel. A small blob is
 // one call at Commit.
 func (d *Device) Create(_ context.Context, ref blobref.Ref, back blobref.BackRef) (blobpool.DeviceWriter, error) {
-	if !d.node.Up(d.member) {
-		return nil, fmt.Errorf("%w: %s", peer.ErrUnreachable, d.member)
+	if !d.node.Up(d.nodeID) {
+		return nil, fmt.Errorf("%w: %s", peer.ErrUnreachable, d.nodeID)
 	}
 	w := &writer{d: d, left: ref.Size, streams: ref.Size > blob.DefaultSmallLimit}
 	if w.request = d.request(opWrite, ref).Bytes(back).Bool(w.streams); !w.streams {
@@ -269,7 +269,7 @@ func (w *writer) Write(p []byte) (_ int, err error) {
 		return len(p), nil
 	}
 	if w.conn == nil {
-		if w.conn, err = w.d.node.Open(w.ctx, w.d.member, method, w.request); err != nil {
+		if w.conn, err = w.d.node.Open(w.ctx, w.d.nodeID, method, w.request); err != nil {
 			w.Abort()
 			return 0, err
 		}

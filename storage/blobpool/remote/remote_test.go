@@ -38,7 +38,7 @@ func TestContract(t *testing.T) {
 }
 
 // Two disks of one machine are a majority of three replicas, but they are lost together.
-func TestWriteNeedsTwoMachines(t *testing.T) {
+func TestWriteNeedsTwoNodes(t *testing.T) {
 	b := must(ring.New(ring.Config{Power: 8, Replicas: 3, Window: time.Hour}))
 	devices := map[blobref.DeviceID]blobpool.Device{}
 	var far *peer.Node

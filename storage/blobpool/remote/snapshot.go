@@ -19,7 +19,7 @@ type Hold struct{ c *peer.Conn }
 
 // Hold keeps the device from removing blobs until Snapshot is called, for at most a minute. The caller must call Close.
 func (d *Device) Hold(ctx context.Context) (*Hold, error) {
-	c, err := d.node.Open(ctx, d.member, method, d.request(opHold, blobref.Ref{}))
+	c, err := d.node.Open(ctx, d.nodeID, method, d.request(opHold, blobref.Ref{}))
 	if err != nil {
 		return nil, err
 	}
@@ -45,8 +45,8 @@ func (h *Hold) Snapshot() (uint64, error) {
 func (h *Hold) Close() { h.c.Close() }
 
 // OpenSnapshot is like Open, for a snapshot of the device. It can only be read.
-func OpenSnapshot(node *peer.Node, member string, id blobref.DeviceID, number uint64) *Device {
-	return open(node, member, id, peer.Message{opInSnapshot}.Uint(number))
+func OpenSnapshot(node *peer.Node, nodeID string, id blobref.DeviceID, number uint64) *Device {
+	return open(node, nodeID, id, peer.Message{opInSnapshot}.Uint(number))
 }
 
 // hold calls release when it no longer needs the device, so that the member can stop while the snapshot is read.

@@ -221,8 +221,8 @@ func TestRefusalTellsWhatWasSeen(t *testing.T) {
 	}
 }
 
-// TestSpan checks that the span of a shard contains all of its keys and no others.
-func TestSpan(t *testing.T) {
+// TestSpanContainsExactlyItsShard checks that the span of a shard contains all of its keys and no others.
+func TestSpanContainsExactlyItsShard(t *testing.T) {
 	db := openPebble(t, vfs.NewMem())
 	if _, err := fsm.EnsureFormat(db, fsm.Format{Version: 1, Shards: 3}, nil); err != nil {
 		t.Fatal(err)

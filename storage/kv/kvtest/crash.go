@@ -198,12 +198,12 @@ func (r *crashRun) write(w int, rng *rand.Rand) {
 		if crashShard(w) == 0 {
 			r.adds.Add(1)
 		}
-		r.told(crashShard(w), res.Index)
+		r.acknowledged(crashShard(w), res.Index)
 		r.acks.Add(1)
 	}
 }
 
-func (r *crashRun) told(s kv.Shard, i kv.Index) {
+func (r *crashRun) acknowledged(s kv.Shard, i kv.Index) {
 	for {
 		have := r.index[s].Load()
 		if have >= uint64(i) || r.index[s].CompareAndSwap(have, uint64(i)) {
@@ -231,7 +231,7 @@ func (r *crashRun) read(rng *rand.Rand) {
 			var v kv.Value
 			v, err = r.st.Get(context.Background(), s, crashKey(w, k))
 			r.saw(w, before, v, err)
-			r.told(s, v.Revision)
+			r.acknowledged(s, v.Revision)
 		case 1:
 			var v kv.Value
 			if v, err = r.st.Get(context.Background(), s, key("seq", w)); err == nil {
@@ -241,7 +241,7 @@ func (r *crashRun) read(rng *rand.Rand) {
 		case 2:
 			var view kv.View
 			if view, err = r.st.View(context.Background(), s); err == nil {
-				r.told(s, view.Index())
+				r.acknowledged(s, view.Index())
 				v, gerr := view.Get(crashKey(w, k))
 				r.saw(w, before, v, gerr)
 				err = view.Close()
@@ -327,7 +327,7 @@ func (r *crashRun) watch(s kv.Shard) {
 			if err != nil {
 				break
 			}
-			r.told(s, e.Index)
+			r.acknowledged(s, e.Index)
 			for _, p := range e.Puts {
 				if id, ok := strings.CutPrefix(string(p.Key), "seq"); ok {
 					var writer int

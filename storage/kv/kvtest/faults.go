@@ -60,7 +60,7 @@ func RunFaults(t *testing.T, open Engine) {
 		{name: "manifest sync", ops: []fsOp{fsSync}, file: isManifest, err: eio},
 		{name: "manifest sync once", ops: []fsOp{fsSync}, file: isManifest, err: eio, once: true},
 		{name: "manifest write", ops: []fsOp{fsWrite}, file: isManifest, err: eio},
-		{name: "folder sync", ops: []fsOp{fsSync}, file: isFolder, err: eio},
+		{name: "folder sync", ops: []fsOp{fsSync}, file: isDir, err: eio},
 		{name: "table create", ops: []fsOp{fsMake}, file: isTable, err: eio},
 		{name: "table write", ops: []fsOp{fsWrite}, file: isTable, err: eio},
 		{name: "table sync once", ops: []fsOp{fsSync}, file: isTable, err: eio, once: true},
@@ -107,7 +107,7 @@ func runFault(t *testing.T, open Engine, f *fault) {
 	}
 	time.Sleep(10 * time.Millisecond)
 	f.armed.Store(true)
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for f.hits.Load() == 0 && time.Now().Before(deadline) {
 		time.Sleep(time.Millisecond)
 	}
@@ -134,7 +134,7 @@ func runFault(t *testing.T, open Engine, f *fault) {
 		if err != nil && !failed && !errors.Is(err, f.err) {
 			t.Errorf("close: %v", err)
 		}
-	case <-time.After(patience):
+	case <-time.After(timeout):
 		t.Fatal("Close hangs")
 	}
 	for name, fsys := range map[string]vfs.FS{"power cut": cut, "restart": disk} {
@@ -183,7 +183,7 @@ func readAfterFault(t *testing.T, st kv.Store, known []int64) (failed bool) {
 	defer cancel()
 	_, err := st.Commit(ctx, 0, batch(func(b *kv.Batch) { b.Put([]byte("last"), nil) }))
 	failed = errors.Is(err, kv.ErrFailed)
-	ctx, cancel = context.WithTimeout(context.Background(), patience)
+	ctx, cancel = context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	for c, n := range known {
 		v, err := st.Get(ctx, kv.Shard(c), key("n", c))
@@ -227,7 +227,7 @@ func runFull(t *testing.T, open Engine) {
 			}
 		})
 	}
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(timeout)
 	for f.hits.Load() == 0 && time.Now().Before(deadline) {
 		time.Sleep(time.Millisecond)
 	}
@@ -248,7 +248,7 @@ func runFull(t *testing.T, open Engine) {
 	if acked.Load() == 0 {
 		t.Error("no commit waited for space")
 	}
-	deadline = time.Now().Add(patience)
+	deadline = time.Now().Add(timeout)
 	for {
 		_, err := st.Commit(fx.ctx(), 1, batch(func(b *kv.Batch) { b.Put([]byte("late"), nil) }))
 		if err == nil {

@@ -37,8 +37,8 @@ const (
 	KeptEvents = 64
 )
 
-// patience is the timeout for something that must happen, even on a busy machine.
-const patience = 5 * time.Minute
+// timeout is the timeout for something that must happen, even on a busy machine.
+const timeout = 5 * time.Minute
 
 // Flags are the settings of the long tests. The test binary of an engine registers them, because a library should not
 // register flags.
@@ -120,7 +120,7 @@ type fixture struct {
 
 // ctx returns a context with a timeout, for calls that could block.
 func (f *fixture) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	f.Cleanup(cancel)
 	return ctx
 }

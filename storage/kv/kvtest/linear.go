@@ -150,7 +150,7 @@ func record(t *testing.T, st kv.Store, seed uint64) []porcupine.Operation {
 }
 
 func perform(st kv.Store, in linearInput) (linearOutput, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	k := []byte(in.key)
 	read := func(v kv.Value, err error) (linearOutput, error) {

@@ -168,7 +168,7 @@ func testWatchEnds(t *testing.T, f *fixture) {
 			if !errors.Is(err, kv.ErrClosed) {
 				t.Errorf("a blocked watcher got %v, want ErrClosed", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(timeout):
 			t.Fatal("a watcher still blocks")
 		}
 	}

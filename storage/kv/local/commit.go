@@ -131,7 +131,7 @@ func (sh *shard) refuse(ctx context.Context, b *kv.Batch, err error) error {
 	sh.st.conflict.Add(1)
 	seen, durable := refusal.Seen, kv.Index(sh.durable.index.Load())
 	for i := range b.Conds[:refusal.Cond+1] {
-		seen = max(seen, sh.removals.youngest(b.Conds[i].Key, durable))
+		seen = max(seen, sh.removals.newest(b.Conds[i].Key, durable))
 	}
 	if err := sh.await(ctx, seen); err != nil {
 		return err

@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-const damageFolder = "data/kv"
+const damageDir = "data/kv"
 
 var damagePlaces = flag.Int("damage.places", 3, "places at which each file is damaged in each way")
 
@@ -49,8 +49,8 @@ func damagedStore(t *testing.T, closed bool) (disk *vfs.MemFS, rows map[string]s
 		if life == 2 && !closed {
 			// Let flushes and compactions end. Otherwise there may be tables that are no part of the store.
 			for before := map[string][]byte(nil); ; time.Sleep(2 * time.Second) {
-				now := folder(t, disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng}))
-				if equalFolders(before, now) {
+				now := readDir(t, disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rng}))
+				if equalDirs(before, now) {
 					break
 				}
 				before = now
@@ -80,7 +80,7 @@ var damages = map[string]func(p []byte, at int) []byte{
 func TestDamage(t *testing.T) {
 	for _, closed := range []bool{true, false} {
 		disk, rows := damagedStore(t, closed)
-		names, err := disk.List(damageFolder)
+		names, err := disk.List(damageDir)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -88,8 +88,8 @@ func TestDamage(t *testing.T) {
 		served, refused := 0, 0
 		check := func(what, name string, change func(fsys *vfs.MemFS, path string)) {
 			clone := disk.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: 100, RNG: rand.New(rand.NewPCG(1, 1))})
-			change(clone, clone.PathJoin(damageFolder, name))
-			before := folder(t, clone)
+			change(clone, clone.PathJoin(damageDir, name))
+			before := readDir(t, clone)
 			err := readBack(clone, rows)
 			switch {
 			case err == nil:
@@ -108,7 +108,7 @@ func TestDamage(t *testing.T) {
 				if !strings.Contains(err.Error(), name) {
 					t.Errorf("%s of %s: the error names another file: %v", what, name, err)
 				}
-				if after := folder(t, clone); !equalFolders(before, after) {
+				if after := readDir(t, clone); !equalDirs(before, after) {
 					t.Errorf("%s of %s: the folder changed", what, name)
 				}
 			}
@@ -122,7 +122,7 @@ func TestDamage(t *testing.T) {
 					t.Fatal(err)
 				}
 			})
-			size, places := len(folder(t, disk)[name]), *damagePlaces
+			size, places := len(readDir(t, disk)[name]), *damagePlaces
 			if strings.HasSuffix(name, ".sst") {
 				places = (places + 3) / 4 // slow, because Pebble searches for the flipped bit
 			}
@@ -130,7 +130,7 @@ func TestDamage(t *testing.T) {
 				for i := range min(size, places) {
 					at := (2*i + 1) * size / (2 * places)
 					check(fmt.Sprint(what, " at ", at), name, func(fsys *vfs.MemFS, path string) {
-						p := damage(folder(t, fsys)[name], at)
+						p := damage(readDir(t, fsys)[name], at)
 						if err := rewrite(fsys, path, p); err != nil {
 							t.Fatal(err)
 						}
@@ -167,16 +167,16 @@ func readBack(fsys vfs.FS, rows map[string]string) error {
 	return nil
 }
 
-// folder returns the contents of all files.
-func folder(t *testing.T, fsys vfs.FS) map[string][]byte {
+// readDir returns the contents of all files.
+func readDir(t *testing.T, fsys vfs.FS) map[string][]byte {
 	t.Helper()
-	names, err := fsys.List(damageFolder)
+	names, err := fsys.List(damageDir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	all := make(map[string][]byte)
 	for _, name := range names {
-		f, err := fsys.Open(fsys.PathJoin(damageFolder, name))
+		f, err := fsys.Open(fsys.PathJoin(damageDir, name))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -188,7 +188,7 @@ func folder(t *testing.T, fsys vfs.FS) map[string][]byte {
 	return all
 }
 
-func equalFolders(a, b map[string][]byte) bool {
+func equalDirs(a, b map[string][]byte) bool {
 	if len(a) != len(b) {
 		return false
 	}

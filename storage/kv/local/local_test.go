@@ -60,7 +60,7 @@ func want(t *testing.T, st kv.Store, key, value string) {
 	}
 }
 
-func TestLocked(t *testing.T) {
+func TestOpenStoreIsLocked(t *testing.T) {
 	mem := testConfig(vfs.NewMem())
 	disk := testConfig(nil)
 	disk.Dir = filepath.Join(t.TempDir(), "deep", "kv")
@@ -80,7 +80,7 @@ func TestLocked(t *testing.T) {
 	}
 }
 
-func TestUnwritableFolder(t *testing.T) {
+func TestUnwritableDirectory(t *testing.T) {
 	cfg := testConfig(nil)
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -172,8 +172,8 @@ func TestConfigValidate(t *testing.T) {
 	}
 }
 
-// TestReserve lets the free space fall below the reserve and rise again.
-func TestReserve(t *testing.T) {
+// TestPutsAreRefusedBelowTheReserve lets the free space fall below the reserve and rise again.
+func TestPutsAreRefusedBelowTheReserve(t *testing.T) {
 	fsys := vfs.NewMem()
 	space := func(free uint64) { fsys.TestingSetDiskUsage(vfs.DiskUsage{AvailBytes: free, TotalBytes: 1 << 40}) }
 	space(10 << 20)
@@ -304,9 +304,9 @@ func (s *stubborn) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error
 	return s.FS.Create(name, c)
 }
 
-// TestPressure checks commits while flushes fail. They must wait without filling the memory, stop when their context is
+// TestCommitsWaitWhileFlushesFail checks commits while flushes fail. They must wait without filling the memory, stop when their context is
 // done, and continue after flushes succeed again. Close must not block.
-func TestPressure(t *testing.T) {
+func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 	fsys := &stubborn{FS: vfs.NewMem()}
 	cfg := testConfig(fsys)
 	st := open(t, cfg)
@@ -437,9 +437,9 @@ func unsyncedCopy(t *testing.T, from vfs.FS, dir string) *vfs.MemFS {
 	}
 }
 
-// TestOpenSettles kills a process, reads rows from its log with a new one, and then cuts the power. The rows that were read
+// TestOpenMakesReplayedRowsDurable kills a process, reads rows from its log with a new one, and then cuts the power. The rows that were read
 // must still exist.
-func TestOpenSettles(t *testing.T) {
+func TestOpenMakesReplayedRowsDurable(t *testing.T) {
 	first := vfs.NewMem()
 	st := open(t, testConfig(first))
 	put(t, st, "a", "1")
@@ -457,9 +457,9 @@ func TestOpenSettles(t *testing.T) {
 	want(t, open(t, testConfig(cut)), "a", "1")
 }
 
-// TestOpenSettlesBeforeReading cuts the power while the second process opens the store. It must sync the files that it
+// TestOpenSyncsBeforeReading cuts the power while the second process opens the store. It must sync the files that it
 // found before it changes anything.
-func TestOpenSettlesBeforeReading(t *testing.T) {
+func TestOpenSyncsBeforeReading(t *testing.T) {
 	first := vfs.NewMem()
 	st := open(t, testConfig(first))
 	put(t, st, "a", "1")

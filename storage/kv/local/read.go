@@ -28,8 +28,8 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 			err = sh.await(ctx, v.Revision)
 		}
 	case errors.Is(err, kv.ErrNotFound):
-		if young := sh.removals.youngest(key, kv.Index(sh.durable.index.Load())); young != 0 {
-			if werr := sh.await(ctx, young); werr != nil {
+		if pending := sh.removals.newest(key, kv.Index(sh.durable.index.Load())); pending != 0 {
+			if werr := sh.await(ctx, pending); werr != nil {
 				err = werr
 			}
 		}

@@ -78,9 +78,9 @@ func (r *removals) forget(durable kv.Index) {
 	r.mu.ranges = rest
 }
 
-// youngest returns the index of the last commit that deleted key and is not durable; 0 if there is none. It must be called
+// newest returns the index of the last commit that deleted key and is not durable; 0 if there is none. It must be called
 // after the key was not found.
-func (r *removals) youngest(key []byte, durable kv.Index) kv.Index {
+func (r *removals) newest(key []byte, durable kv.Index) kv.Index {
 	if kv.Index(r.last.Load()) <= durable {
 		return 0
 	}

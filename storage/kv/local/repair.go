@@ -84,11 +84,11 @@ func repairable(cfg Config) (*Store, error) {
 
 func (st *Store) repair(o RepairOptions) (*RepairReport, error) {
 	cfg := &st.cfg
-	mended, err := pebbledb.Repair(cfg.FS, cfg.Dir, o.Accept, st.log)
+	repaired, err := pebbledb.Repair(cfg.FS, cfg.Dir, o.Accept, st.log)
 	if err != nil {
 		return nil, err
 	}
-	r := &RepairReport{Mended: mended.Mended, Logs: mended.Lost, Damaged: mended.Damaged}
+	r := &RepairReport{Mended: repaired.Mended, Logs: repaired.Lost, Damaged: repaired.Damaged}
 	if len(r.Logs) > 0 && !o.Accept {
 		return r, nil // Pebble would stop reading at the damage
 	}

@@ -20,7 +20,7 @@ import (
 func TestRepair(t *testing.T) {
 	disk, rows := damagedStore(t, false)
 	t.Logf("%d rows", len(rows))
-	files := folder(t, disk)
+	files := readDir(t, disk)
 	current := "" // log with the rows that are not in tables yet
 	for name := range files {
 		if strings.HasSuffix(name, ".log") {
@@ -35,7 +35,7 @@ func TestRepair(t *testing.T) {
 		for what, damage := range damages {
 			t.Run(what+" "+name, func(t *testing.T) {
 				clone := disk.CrashClone(vfs.CrashCloneCfg{})
-				if err := rewrite(clone, clone.PathJoin(damageFolder, name), damage(slices.Clone(p), len(p)/3)); err != nil {
+				if err := rewrite(clone, clone.PathJoin(damageDir, name), damage(slices.Clone(p), len(p)/3)); err != nil {
 					t.Fatal(err)
 				}
 				if log && what == "flip" {
@@ -54,12 +54,12 @@ func TestRepair(t *testing.T) {
 }
 
 func checkLossy(t *testing.T, disk *vfs.MemFS, rows map[string]string, table bool) {
-	before := folder(t, disk)
+	before := readDir(t, disk)
 	r, err := local.Repair(testConfig(disk), local.RepairOptions{})
 	if err != nil || !r.Lossy() {
 		t.Fatalf("report %+v, %v, want a loss", r, err)
 	}
-	if !equalFolders(before, folder(t, disk)) {
+	if !equalDirs(before, readDir(t, disk)) {
 		t.Fatal("the store changed before the loss was accepted")
 	}
 	if r, err = local.Repair(testConfig(disk), local.RepairOptions{Accept: true}); err != nil {

@@ -28,8 +28,8 @@ type getQueue struct {
 }
 
 type get struct {
-	key    []byte
-	answer chan gotten // has room for one
+	key      []byte
+	response chan gotten // has room for one
 }
 
 type gotten struct {
@@ -73,7 +73,7 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 	q := st.gets[s]
 	own := q.add(key)
 	select {
-	case got := <-own.answer:
+	case got := <-own.response:
 		return got.Value, got.err
 	case q.turn <- struct{}{}:
 		defer func() { <-q.turn }()
@@ -84,15 +84,15 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 	m, others := q.take(request(opGet, s).Bytes(key))
 	var got gotten
 	err := st.retry(ctx, s, func(ctx context.Context, server string) error {
-		answer, err := st.cfg.Node.Call(ctx, server, method, m)
+		response, err := st.cfg.Node.Call(ctx, server, method, m)
 		if err != nil {
 			return fmt.Errorf("%w: %v", errTryAnother, err)
 		}
-		d := &peer.Decoder{Rest: answer}
+		d := &peer.Decoder{Rest: response}
 		got.Value, got.err = decodeValue(d, decodeStatus(d))
 		for ; len(others) > 0 && len(d.Rest) > 0; others = others[1:] { // the version before answers only for the first key
 			if v, err := decodeValue(d, decodeStatus(d)); err == nil || errors.Is(err, kv.ErrNotFound) {
-				others[0].answer <- gotten{v, err}
+				others[0].response <- gotten{v, err}
 			}
 		}
 		return got.err
@@ -101,14 +101,14 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 }
 
 // get answers for the keys of a request in turn, until one fails or the answer is large.
-func (sv server) get(ctx context.Context, s kv.Shard, d *peer.Decoder) (answer peer.Message) {
-	ctx, cancel := context.WithTimeout(ctx, sv.patience)
+func (sv server) get(ctx context.Context, s kv.Shard, d *peer.Decoder) (response peer.Message) {
+	ctx, cancel := context.WithTimeout(ctx, sv.timeout)
 	defer cancel()
 	for {
 		v, err := sv.store.Get(ctx, s, d.Bytes())
-		answer = append(answer, encodeValue(v, unable(err))...)
-		if len(d.Rest) == 0 || len(answer) >= pageLen || err != nil && !errors.Is(err, kv.ErrNotFound) {
-			return answer
+		response = append(response, encodeValue(v, unable(err))...)
+		if len(d.Rest) == 0 || len(response) >= pageLen || err != nil && !errors.Is(err, kv.ErrNotFound) {
+			return response
 		}
 	}
 }

@@ -70,12 +70,12 @@ type serverError struct {
 func (e *serverError) Error() string { return e.text }
 func (e *serverError) Unwrap() error { return e.kind }
 
-// decodeAnswer returns a decoder for the fields of an answer. An error of the call itself is an errTryAnother.
-func decodeAnswer(answer []byte, err error) (*peer.Decoder, error) {
+// decodeResponse returns a decoder for the fields of an answer. An error of the call itself is an errTryAnother.
+func decodeResponse(response []byte, err error) (*peer.Decoder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", errTryAnother, err)
 	}
-	d := &peer.Decoder{Rest: answer}
+	d := &peer.Decoder{Rest: response}
 	return d, decodeStatus(d)
 }
 

@@ -80,11 +80,11 @@ func (c *cluster) serve(fsys vfs.FS, id string, ids []string, cfg replicated.Con
 		return err
 	}
 	c.servers[id], c.closers = st, append(c.closers, st.Close)
-	var members []replicated.Member
+	var nodes []replicated.Member
 	for _, id := range ids {
-		members = append(members, replicated.Member{ID: id})
+		nodes = append(nodes, replicated.Member{ID: id})
 	}
-	st.SetMembers(members)
+	st.SetMembers(nodes)
 	remote.Serve(cfg.Node, st, cfg.Timeout/6)
 	return nil
 }
@@ -194,7 +194,7 @@ func TestLargeEvents(t *testing.T) {
 }
 
 // An iterator gives the same rows in both directions and after any seek, across the ends of its pages.
-func TestPages(t *testing.T) {
+func TestIteratorCrossesPages(t *testing.T) {
 	c, err := openOne(vfs.NewMem())
 	must(t, err)
 	defer c.Close()
@@ -283,7 +283,7 @@ func TestLostServer(t *testing.T) {
 	})
 }
 
-func TestNoServerAnswers(t *testing.T) {
+func TestNoServerResponds(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
 		index := put(t, c, "before")
 		w, err := c.Watch(t.Context(), kv.Control, index)

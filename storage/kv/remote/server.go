@@ -13,15 +13,15 @@ import (
 )
 
 // Serve lets other members use a replica. If a read waits longer than patience for a majority, its caller tries another server.
-func Serve(node *peer.Node, store *replicated.Store, patience time.Duration) {
-	node.Handle(method, server{node, store, patience, &packer{kept: map[eventID][]byte{}}}.serve)
+func Serve(node *peer.Node, store *replicated.Store, timeout time.Duration) {
+	node.Handle(method, server{node, store, timeout, &packer{kept: map[eventID][]byte{}}}.serve)
 }
 
 type server struct {
-	node     *peer.Node
-	store    *replicated.Store
-	patience time.Duration
-	packer   *packer
+	node    *peer.Node
+	store   *replicated.Store
+	timeout time.Duration
+	packer  *packer
 }
 
 // serve returns an error only if it has changed nothing.
@@ -38,8 +38,8 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 			return orFailure(sv.commit(ctx, s, b)), nil
 		}
 	case opGet:
-		answer := sv.get(ctx, s, d)
-		return answer, d.Err
+		response := sv.get(ctx, s, d)
+		return response, d.Err
 	case opIndex:
 		err := sv.catchUp(ctx, s)
 		return orFailure(success().Uint(uint64(sv.store.Index(s))), err), nil
@@ -65,7 +65,7 @@ func unable(err error) error {
 }
 
 func (sv server) catchUp(ctx context.Context, s kv.Shard) error {
-	ctx, cancel := context.WithTimeout(ctx, sv.patience)
+	ctx, cancel := context.WithTimeout(ctx, sv.timeout)
 	defer cancel()
 	return unable(sv.store.CatchUp(ctx, s))
 }
@@ -128,14 +128,14 @@ func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.
 
 // view answers the reads of a view until its caller ends it or is gone.
 func (sv server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, sv.patience)
+	ctx, cancel := context.WithTimeout(ctx, sv.timeout)
 	v, err := sv.store.View(ctx, s)
 	if cancel(); err != nil {
 		return orFailure(nil, unable(err)), nil
 	}
 	defer v.Close()
-	for answer := success().Uint(uint64(v.Index())); ; {
-		if err := c.Send(answer); err != nil {
+	for response := success().Uint(uint64(v.Index())); ; {
+		if err := c.Send(response); err != nil {
 			return nil, err
 		}
 		frame, err := c.Receive(nil)
@@ -145,9 +145,9 @@ func (sv server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, er
 		d := &peer.Decoder{Rest: frame}
 		switch op := d.Uint(); op {
 		case opGet:
-			answer = encodeValue(v.Get(d.Bytes()))
+			response = encodeValue(v.Get(d.Bytes()))
 		case opScan:
-			answer = orFailure(page(v, decodeScan(d)))
+			response = orFailure(page(v, decodeScan(d)))
 		default:
 			return nil, fmt.Errorf("operation %d on a view is not known", op)
 		}

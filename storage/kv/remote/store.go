@@ -119,7 +119,7 @@ func (st *Store) retry(ctx context.Context, s kv.Shard, f func(ctx context.Conte
 // read makes a call that changes nothing, and returns a decoder for the answer.
 func (st *Store) read(ctx context.Context, s kv.Shard, request []byte) (d *peer.Decoder, err error) {
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
-		d, err = decodeAnswer(st.cfg.Node.Call(ctx, server, method, request))
+		d, err = decodeResponse(st.cfg.Node.Call(ctx, server, method, request))
 		return err
 	})
 	return d, err
@@ -133,11 +133,11 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (res kv.Re
 	m := replicated.AppendBatch(request(opCommit, s), b)
 	full := map[string]bool{}
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
-		answer, err := st.cfg.Node.Call(ctx, server, method, m)
+		response, err := st.cfg.Node.Call(ctx, server, method, m)
 		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && !refused && !errors.Is(err, peer.ErrUnreachable) {
 			return fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, s, err)
 		}
-		d, err := decodeAnswer(answer, err)
+		d, err := decodeResponse(response, err)
 		if errors.Is(err, kv.ErrNoSpace) && !full[server] { // a server judges by its own disk
 			full[server] = true
 			return fmt.Errorf("%w: %v", errTryAnother, err)

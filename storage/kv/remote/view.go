@@ -39,14 +39,14 @@ func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) {
 	life, cancel := context.WithCancel(v.st.life) // the view outlives ctx
 	stop := context.AfterFunc(ctx, cancel)
-	var answer []byte
+	var response []byte
 	c, err := v.st.cfg.Node.Open(life, server, method, request(opView, s))
 	if err == nil {
-		if answer, err = c.Receive(nil); !stop() {
+		if response, err = c.Receive(nil); !stop() {
 			err = ctx.Err()
 		}
 	}
-	d, err := decodeAnswer(answer, err)
+	d, err := decodeResponse(response, err)
 	if err == nil {
 		v.index, v.conn, v.cancel = kv.Index(d.Uint()), c, cancel
 		err = d.Err
@@ -60,13 +60,13 @@ func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) 
 }
 
 // exchange sends a frame and returns the answer. The caller must hold mu.
-func (v *view) exchange(frame []byte) (answer []byte, err error) {
+func (v *view) exchange(frame []byte) (response []byte, err error) {
 	if v.err != nil {
 		return nil, v.err
 	}
 	defer v.conn.Expect(v.st.cfg.Timeout)()
 	if err = v.conn.Send(frame); err == nil {
-		answer, err = v.conn.Receive(nil)
+		response, err = v.conn.Receive(nil)
 	}
 	if err != nil {
 		v.conn.Close()
@@ -74,17 +74,17 @@ func (v *view) exchange(frame []byte) (answer []byte, err error) {
 			v.err = kv.ErrClosed
 		}
 	}
-	return answer, v.err
+	return response, v.err
 }
 
 func (v *view) read(frame []byte) (*peer.Decoder, error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	answer, err := v.exchange(frame)
+	response, err := v.exchange(frame)
 	if err != nil {
 		return nil, err
 	}
-	return decodeAnswer(answer, nil)
+	return decodeResponse(response, nil)
 }
 
 func (v *view) Index() kv.Index { return v.index }

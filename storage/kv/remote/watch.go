@@ -14,8 +14,8 @@ import (
 const (
 	// gather is the time between two calls for events. So a busy shard costs its server few calls, whatever its rate.
 	gather = 50 * time.Millisecond
-	// keptAnswers is the number of answers that a feed keeps for watchers that are slower than others.
-	keptAnswers = 16
+	// keptResponses is the number of answers that a feed keeps for watchers that are slower than others.
+	keptResponses = 16
 )
 
 // feed lets the watchers of a shard share their calls. The one that has the turn fetches the next events for all.
@@ -27,9 +27,9 @@ type feed struct {
 	wake     chan struct{} // tells that expected has grown
 	fetched  time.Time     // guarded by turn
 
-	mu      sync.Mutex
-	answers [][]kv.Event  // none is empty, and there is no gap between them
-	grown   chan struct{} // closed and replaced when an answer is added
+	mu        sync.Mutex
+	responses [][]kv.Event  // none is empty, and there is no gap between them
+	grown     chan struct{} // closed and replaced when an answer is added
 }
 
 func newFeed(st *Store, s kv.Shard) *feed {
@@ -53,7 +53,7 @@ func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (ev
 		calling, cancel := context.WithCancel(ctx)
 		defer cancel()
 		defer f.st.servers.afterChange(server, cancel)() // it may be cut off from the others
-		d, err := decodeAnswer(f.st.cfg.Node.Call(calling, server, method, m))
+		d, err := decodeResponse(f.st.cfg.Node.Call(calling, server, method, m))
 		if err != nil && calling.Err() != nil && ctx.Err() == nil {
 			return errAbandoned
 		} else if err != nil {
@@ -73,7 +73,7 @@ func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (ev
 func (f *feed) lookup(after kv.Index) (events []kv.Event, dropped bool, grown <-chan struct{}) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, a := range f.answers {
+	for _, a := range f.responses {
 		if after+1 < a[0].Index {
 			return nil, true, f.grown
 		}
@@ -87,11 +87,11 @@ func (f *feed) lookup(after kv.Index) (events []kv.Event, dropped bool, grown <-
 func (f *feed) add(events []kv.Event) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if n := len(f.answers); n > 0 && f.answers[n-1][len(f.answers[n-1])-1].Index+1 != events[0].Index {
-		f.answers = nil
+	if n := len(f.responses); n > 0 && f.responses[n-1][len(f.responses[n-1])-1].Index+1 != events[0].Index {
+		f.responses = nil
 	}
-	if f.answers = append(f.answers, events); len(f.answers) > keptAnswers {
-		f.answers[0], f.answers = nil, f.answers[1:]
+	if f.responses = append(f.responses, events); len(f.responses) > keptResponses {
+		f.responses[0], f.responses = nil, f.responses[1:]
 	}
 	close(f.grown)
 	f.grown = make(chan struct{})

@@ -37,7 +37,7 @@ func TestGrowingKeepsWhatWasBeforeTheLog(t *testing.T) {
 		}
 		c.must(alone.Close())
 		c.join("a", "b", "c")
-		c.settle()
+		c.awaitConvergence()
 		c.cutPower("a", "b", "c")
 		c.must(c.start("b", "c"))
 		for i := range 100 {
@@ -49,21 +49,21 @@ func TestGrowingKeepsWhatWasBeforeTheLog(t *testing.T) {
 
 func TestSnapshotReplacesTheStateButNoView(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.member("c"), 0, "old", 1))
-		v, err := c.member("c").View(t.Context(), 0)
+		c.must(put(c.testNode("c"), 0, "old", 1))
+		v, err := c.testNode("c").View(t.Context(), 0)
 		c.must(err)
 		defer v.Close()
-		w, err := c.member("c").Watch(t.Context(), 0, v.Index())
+		w, err := c.testNode("c").Watch(t.Context(), 0, v.Index())
 		c.must(err)
 		defer w.Close()
 		c.isolate("c")
 		time.Sleep(5 * time.Second)
 		for i := range 50 {
-			c.must(put(c.member("a"), 0, "new", i))
+			c.must(put(c.testNode("a"), 0, "new", i))
 		}
 		b := new(kv.Batch)
 		b.Delete([]byte("old"))
-		_, err = c.member("a").Commit(t.Context(), 0, b)
+		_, err = c.testNode("a").Commit(t.Context(), 0, b)
 		c.must(err)
 		time.Sleep(10 * time.Second)
 		c.net.Cut(nil)
@@ -81,10 +81,10 @@ func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		leader, others := c.leader(kv.Control)
 		for n := range 5 {
-			c.must(put(c.member(leader), kv.Control, "k", n))
+			c.must(put(c.testNode(leader), kv.Control, "k", n))
 			time.Sleep(100 * time.Millisecond)
 			for _, id := range others {
-				if got, want := c.member(id).Status()[kv.Control].Position, c.member(leader).Status()[kv.Control].Position; got != want {
+				if got, want := c.testNode(id).Status()[kv.Control].Position, c.testNode(leader).Status()[kv.Control].Position; got != want {
 					t.Fatalf("%s is at %d of %d", id, got, want)
 				}
 			}
@@ -95,9 +95,9 @@ func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
 func TestLargeCommandsAreCompressedOnlyIfAllowed(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		logged := func(value string) (n int) {
-			c.must(put(c.member("a"), kv.Control, "k", value))
+			c.must(put(c.testNode("a"), kv.Control, "k", value))
 			c.want("b", kv.Control, "k", value)
-			v, err := c.member("b").cfg.Log.View(t.Context(), kv.Control)
+			v, err := c.testNode("b").cfg.Log.View(t.Context(), kv.Control)
 			c.must(err)
 			it := v.Scan(kv.ScanOptions{})
 			for ok := it.First(); ok; ok = it.Next() {
@@ -120,14 +120,14 @@ func TestLargeCommandsAreCompressedOnlyIfAllowed(t *testing.T) {
 
 func TestMinorityRefuses(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.member("a"), 0, "k", 1))
+		c.must(put(c.testNode("a"), 0, "k", 1))
 		c.want("a", 0, "k", 1)
 		c.isolate("a")
-		c.must(put(c.member("b"), 0, "k", 2))
-		if v, err := c.member("a").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
+		c.must(put(c.testNode("b"), 0, "k", 2))
+		if v, err := c.testNode("a").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 			t.Errorf("the old leader reads %q, %v, want ErrUnavailable", v.Data, err)
 		}
-		if err := put(c.member("a"), 0, "k", 3); !errors.Is(err, kv.ErrUnavailable) {
+		if err := put(c.testNode("a"), 0, "k", 3); !errors.Is(err, kv.ErrUnavailable) {
 			t.Errorf("the old leader commits: %v, want ErrUnavailable", err)
 		}
 		c.net.Cut(nil)
@@ -136,18 +136,18 @@ func TestMinorityRefuses(t *testing.T) {
 }
 
 // A follower with a lease reads without the network. No write is acknowledged before that lease has ended.
-func TestLeases(t *testing.T) {
+func TestWriteWaitsForReadLeases(t *testing.T) {
 	for name, between := range map[string]func(*cluster){
 		"taken back":          func(*cluster) {},
 		"holder cut off":      func(c *cluster) { c.isolate("c") },
-		"lead passed on, too": func(c *cluster) { c.isolate("c"); c.member("a").Resign(c.t.Context()) },
+		"lead passed on, too": func(c *cluster) { c.isolate("c"); c.testNode("a").Resign(c.t.Context()) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withThree(t, func(t *testing.T, c *cluster) {
 				free := 0
 				for i := range 5 {
 					c.net.Cut(nil)
-					c.must(put(c.member("a"), 0, "k", i))
+					c.must(put(c.testNode("a"), 0, "k", i))
 					time.Sleep(8 * time.Second)
 					c.want("c", 0, "k", i)
 					before := time.Now()
@@ -155,8 +155,8 @@ func TestLeases(t *testing.T) {
 						free++
 					}
 					between(c)
-					c.must(put(c.member("b"), 0, "k", "new"))
-					if v, err := c.member("c").Get(t.Context(), 0, []byte("k")); err == nil && string(v.Data) != "new" {
+					c.must(put(c.testNode("b"), 0, "k", "new"))
+					if v, err := c.testNode("c").Get(t.Context(), 0, []byte("k")); err == nil && string(v.Data) != "new" {
 						t.Fatalf("read %q after the next write", v.Data)
 					}
 				}
@@ -169,13 +169,13 @@ func TestLeases(t *testing.T) {
 }
 
 // An election that fails can leave one member with a later term. It then follows no leader until there is another election.
-func TestMemberWithALaterTermRejoinsAQuietShard(t *testing.T) {
+func TestNodeWithALaterTermRejoinsAQuietShard(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.member("a"), 0, "k", 1))
+		c.must(put(c.testNode("a"), 0, "k", 1))
 		time.Sleep(5 * time.Second)
 		const opVote, shard = 2, 0
 		request := peer.Message{opVote, shard}.Bytes([]byte(`{"ProtocolVersion":3,"Term":100,"LeadershipTransfer":true}`))
-		_, err := c.member("c").cfg.Node.Call(t.Context(), "b", replicated.Method, request)
+		_, err := c.testNode("c").cfg.Node.Call(t.Context(), "b", replicated.Method, request)
 		c.must(err)
 		time.Sleep(5 * time.Second)
 		c.want("b", 0, "k", 1)
@@ -196,25 +196,25 @@ func TestLostHalfIsRefused(t *testing.T) {
 
 func TestLeaderWithABrokenDisk(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.member("a").broken.Store(true)
-		c.must(put(c.member("b"), 0, "k", 1))
+		c.testNode("a").broken.Store(true)
+		c.must(put(c.testNode("b"), 0, "k", 1))
 		c.want("c", 0, "k", 1)
-		if err := c.member("a").Err(); !errors.Is(err, kv.ErrFailed) {
+		if err := c.testNode("a").Err(); !errors.Is(err, kv.ErrFailed) {
 			t.Errorf("the member with the broken disk says %v, want ErrFailed", err)
 		}
 	})
 }
 
-func TestMemberThatIsAwayBlocksNoChange(t *testing.T) {
+func TestUnreachableNodeBlocksNoChange(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.member("a"), 0, "k", 1))
+		c.must(put(c.testNode("a"), 0, "k", 1))
 		c.cutPower("b")
 		c.join("d")
 		c.setRole("b", replicated.Leaving)
-		c.settle()
+		c.awaitConvergence()
 		c.cutPower("a")
 		c.want("d", 0, "k", 1)
-		c.must(put(c.member("d"), 0, "k", 2))
+		c.must(put(c.testNode("d"), 0, "k", 2))
 	})
 }
 
@@ -222,18 +222,18 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, "a", "b", "c")
 		if !eventually(func() bool {
-			s := c.member("a").Status()
+			s := c.testNode("a").Status()
 			return s[0].Leader+s[1].Leader+s[2].Leader == "abc"
 		}) {
-			t.Errorf("the shards are %+v, want one leader on each member", c.member("a").Status())
+			t.Errorf("the shards are %+v, want one leader on each member", c.testNode("a").Status())
 		}
 	})
-	var members []replicated.Member
+	var nodes []replicated.Member
 	for _, id := range []string{"x1", "x2", "x3", "y1", "y2", "z1"} {
-		members = append(members, replicated.Member{ID: id, Zone: id[:1]})
+		nodes = append(nodes, replicated.Member{ID: id, Zone: id[:1]})
 	}
 	for s := range kv.Shard(16) {
-		voters := replicated.Voters(members, s)
+		voters := replicated.Voters(nodes, s)
 		for _, zone := range []string{"x", "y", "z"} {
 			if n := strings.Count(fmt.Sprint(voters), zone); n > len(voters)/2 || (len(voters) == 5) != (s == kv.Control) {
 				t.Errorf("shard %d has the voters %v", s, voters)
@@ -244,42 +244,42 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 
 func TestCompareFindsAReplicaThatDiffers(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.member("c"), 0, "k", 1))
+		c.must(put(c.testNode("c"), 0, "k", 1))
 		for _, want := range []string{"[[a b c]]", "[[a b] [c]]"} {
-			bySum, err := c.member("b").Compare(t.Context(), 0)
+			bySum, err := c.testNode("b").Compare(t.Context(), 0)
 			if got := fmt.Sprint(slices.SortedFunc(maps.Values(bySum), slices.Compare)); err != nil || got != want {
 				t.Errorf("equal replicas: %s, %v; want %s", got, err, want)
 			}
-			c.must(put(c.member("c").cfg.State, 0, "k", "past the log"))
+			c.must(put(c.testNode("c").cfg.State, 0, "k", "past the log"))
 		}
 	})
 }
 
 // Only a and b have a write. Then a is away, and b comes back from a copy that was made before.
-func TestMemberFromAnOlderCopyElectsNobody(t *testing.T) {
+func TestNodeFromAnOlderCopyElectsNobody(t *testing.T) {
 	for _, ids := range [][]string{{"a", "b", "c"}, {"a", "b"}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 2, 1, ids...)
-			c.must(put(c.member("b"), 1, "k", "old"))
+			c.must(put(c.testNode("b"), 1, "k", "old"))
 			older := c.disks["b"].CrashClone(vfs.CrashCloneCfg{})
-			c.must(put(c.member("b"), 0, "another shard", 1))
+			c.must(put(c.testNode("b"), 0, "another shard", 1))
 			time.Sleep(5 * time.Second)
 			c.cutPower(ids[2:]...)
-			c.must(put(c.member("b"), 1, "k", "new"))
+			c.must(put(c.testNode("b"), 1, "k", "new"))
 			c.cutPower("a", "b")
 			c.disks["b"] = older
 			c.must(c.start(ids[1:]...))
 			for _, id := range c.ids() {
-				if v, err := c.member(id).Get(t.Context(), 1, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
+				if v, err := c.testNode(id).Get(t.Context(), 1, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 					t.Fatalf("member %s reads %q, %v; want ErrUnavailable", id, v.Data, err)
 				}
 			}
 			c.must(c.start("a"))
-			c.settle()
+			c.awaitConvergence()
 			c.want("b", 1, "k", "new")
 			if len(ids) == 3 { // it votes again
 				c.cutPower("a")
-				c.settle()
+				c.awaitConvergence()
 				c.want("c", 1, "k", "new")
 			}
 		})
@@ -289,25 +289,25 @@ func TestMemberFromAnOlderCopyElectsNobody(t *testing.T) {
 // As before, but c has heard nothing of b since the copy.
 func TestCopyWithoutAWitnessElectsNobody(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.member("b"), 0, "k", "old"))
+		c.must(put(c.testNode("b"), 0, "k", "old"))
 		c.cutPower("c")
 		older := c.disks["b"].CrashClone(vfs.CrashCloneCfg{})
-		c.must(put(c.member("b"), 0, "k", "new"))
+		c.must(put(c.testNode("b"), 0, "k", "new"))
 		c.cutPower("a", "b")
 		c.disks["b"] = older
 		c.startCopies("b")
 		c.cutPower("b") // it is told only once
 		c.must(c.start("b", "c"))
-		if v, err := c.member("c").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
+		if v, err := c.testNode("c").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 			t.Fatalf("read %q, %v; want ErrUnavailable", v.Data, err)
 		}
 		c.startCopies("a") // now no majority is without a copy
-		c.settle()
+		c.awaitConvergence()
 		c.want("c", 0, "k", "new")
 		time.Sleep(5 * time.Second)
 		c.cutPower("a", "b")
 		c.must(c.start("b"))
-		c.settle()
+		c.awaitConvergence()
 		c.want("b", 0, "k", "new")
 	})
 }
@@ -322,7 +322,7 @@ func TestPauseShowsOneMoment(t *testing.T) {
 		defer stop()
 		writing.Go(func() {
 			for i := 0; ctx.Err() == nil; i++ {
-				if err := put(c.member("a"), kv.Shard(i%2), "n", i); err != nil {
+				if err := put(c.testNode("a"), kv.Shard(i%2), "n", i); err != nil {
 					t.Error(err)
 				}
 			}
@@ -330,10 +330,10 @@ func TestPauseShowsOneMoment(t *testing.T) {
 		for range 10 {
 			time.Sleep(100 * time.Millisecond)
 			var first, second kv.Index
-			c.must(c.member("c").Pause(ctx, func() error {
-				first = c.member("c").cfg.State.Index(0)
+			c.must(c.testNode("c").Pause(ctx, func() error {
+				first = c.testNode("c").cfg.State.Index(0)
 				time.Sleep(100 * time.Millisecond)
-				second = c.member("c").cfg.State.Index(1)
+				second = c.testNode("c").cfg.State.Index(1)
 				return nil
 			}))
 			if first != second && first != second+1 {
@@ -344,19 +344,19 @@ func TestPauseShowsOneMoment(t *testing.T) {
 }
 
 // One connection to b hangs while a tries to pass its lead to b. Then a loses the lead, and gets it back.
-func TestLeadIsPassedToAMemberWhoseEntriesHang(t *testing.T) {
+func TestLeadershipIsTransferredToANodeWhoseEntriesHang(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		for range 8 {
 			time.Sleep(15 * time.Second)
 			var holding atomic.Bool
 			holding.Store(true)
 			c.net.Cut(func(from, to string) bool { return from == "a" && to == "b" && holding.Load() })
-			c.must(put(c.member("a"), 0, "k", 1))
+			c.must(put(c.testNode("a"), 0, "k", 1))
 			holding.Store(false)
-			c.member("a").SetMembers([]replicated.Member{{ID: "b"}, {ID: "a"}, {ID: "c"}})
+			c.testNode("a").SetMembers([]replicated.Member{{ID: "b"}, {ID: "a"}, {ID: "c"}})
 			time.Sleep(8 * time.Second)
 			c.net.Cut(func(from, to string) bool { return from == "a" || to == "a" })
-			c.member("a").introduce(c.members)
+			c.testNode("a").introduce(c.nodes)
 			time.Sleep(4 * time.Second)
 			c.net.Cut(nil)
 		}

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-var errNoAnswer = errors.New("no majority has answered in time")
+var errNoResponse = errors.New("no majority has answered in time")
 
 // proposal is a commit of this member that waits for its log entry. The member learns the result when it applies the entry.
 // If it applies an entry of a later term first, the proposal can never count, and it is safe to make a new one.
@@ -52,7 +52,7 @@ func (st *Store) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.Result
 }
 
 func (g *group) commit(ctx context.Context, c command) (kv.Result, error) {
-	limited, cancel := context.WithTimeoutCause(ctx, g.st.cfg.Timeout, errNoAnswer)
+	limited, cancel := context.WithTimeoutCause(ctx, g.st.cfg.Timeout, errNoResponse)
 	defer cancel()
 	for {
 		if o := g.propose(limited, c); !errors.Is(o.err, errNotLeader) {

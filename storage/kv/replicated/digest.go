@@ -32,14 +32,14 @@ func (st *Store) Compare(ctx context.Context, s kv.Shard) (map[string][]string, 
 	}
 	bySum := make(map[string][]string)
 	for _, server := range g.servers() {
-		member, d := string(server.ID), new(peer.Decoder)
-		if member == st.id {
+		testNode, d := string(server.ID), new(peer.Decoder)
+		if testNode == st.id {
 			d.Rest, d.Err = g.serveDigest(ctx, id)
 		} else {
-			d = g.call(ctx, member, g.request(opDigest).Uint(id[:]...))
+			d = g.call(ctx, testNode, g.request(opDigest).Uint(id[:]...))
 		}
 		if d.Err == nil {
-			bySum[string(d.Rest)] = append(bySum[string(d.Rest)], member)
+			bySum[string(d.Rest)] = append(bySum[string(d.Rest)], testNode)
 		}
 	}
 	return bySum, ctx.Err()

@@ -29,7 +29,7 @@ func (st *Store) watchLeaders() {
 			if leader == "" || silent+pause < st.cfg.Election || g.raft.State() != raft.Follower {
 				continue
 			}
-			if left := g.patience(leader) - silent; left > 0 {
+			if left := g.electionTimeout(leader) - silent; left > 0 {
 				pause = min(pause, left)
 			} else {
 				g.checkLeader()
@@ -38,8 +38,8 @@ func (st *Store) watchLeaders() {
 	}
 }
 
-// patience returns how long a leader may be silent before this member becomes a candidate. Another voter is first in each shard.
-func (g *group) patience(leader string) time.Duration {
+// electionTimeout returns how long a leader may be silent before this member becomes a candidate. Another voter is first in each shard.
+func (g *group) electionTimeout(leader string) time.Duration {
 	others := slices.DeleteFunc(g.voters(), func(id string) bool { return id == leader })
 	at := slices.Index(others, g.st.id)
 	if at < 0 {
@@ -68,11 +68,11 @@ func (g *group) observe(o *raft.Observation) bool {
 
 // campaign remembers the last pre-vote that this member has asked for, and the last that it has granted.
 type campaign struct {
-	mu      sync.Mutex
-	own     *raft.RequestPreVoteRequest
-	asked   time.Time
-	favored string // the candidate
-	granted time.Time
+	mu        sync.Mutex
+	own       *raft.RequestPreVoteRequest
+	requested time.Time
+	favored   string // the candidate
+	granted   time.Time
 }
 
 // giveWay leaves time to the candidate that has just got this member's pre-vote, unless it is the given one. It reports
@@ -93,7 +93,7 @@ func (g *group) announce(req *raft.RequestPreVoteRequest) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	g.giveWay(g.st.id)
-	c.own, c.asked = req, time.Now()
+	c.own, c.requested = req, time.Now()
 }
 
 // grants reports whether this member grants a pre-vote that the library would grant. It does not if it has just asked for
@@ -102,7 +102,7 @@ func (g *group) grants(req *raft.RequestPreVoteRequest) bool {
 	c := &g.campaign
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !g.giveWay(string(req.ID)) || time.Since(c.asked) < g.st.cfg.Election/2 && compareCandidates(c.own, req) > 0 {
+	if !g.giveWay(string(req.ID)) || time.Since(c.requested) < g.st.cfg.Election/2 && compareCandidates(c.own, req) > 0 {
 		return false
 	}
 	c.favored, c.granted = string(req.ID), time.Now()

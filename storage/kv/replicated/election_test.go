@@ -40,12 +40,12 @@ func TestCandidatesThatMeetNeedOneElection(t *testing.T) {
 		for i := range 20 {
 			time.Sleep(10 * time.Second) // until the lead is passed back
 			leader, others := c.leader(0)
-			before := c.member(leader).Status()[0].Term
+			before := c.testNode(leader).Status()[0].Term
 			c.lag.Store(int64(70 * time.Millisecond))
 			time.Sleep(time.Second)
 			c.isolate(leader)
-			c.must(put(c.member(others[0]), 0, "k", i))
-			if term := c.member(others[0]).Status()[0].Term; term != before+1 {
+			c.must(put(c.testNode(others[0]), 0, "k", i))
+			if term := c.testNode(others[0]).Status()[0].Term; term != before+1 {
 				t.Fatalf("the term went from %d to %d", before, term)
 			}
 			c.lag.Store(0)
@@ -57,16 +57,16 @@ func TestCandidatesThatMeetNeedOneElection(t *testing.T) {
 // loseLeader cuts the leader of shard 0 off, and returns how long the next read and the next write take.
 func (c *cluster) loseLeader(value int) (read, write time.Duration) {
 	time.Sleep(time.Second + time.Duration(c.rng.Int64N(int64(time.Second))))
-	c.settle()
+	c.awaitConvergence()
 	leader, others := c.leader(0)
 	c.rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	c.must(put(c.member(leader), 0, "k", value))
+	c.must(put(c.testNode(leader), 0, "k", value))
 	begun := time.Now()
 	c.isolate(leader)
 	defer c.net.Cut(nil)
 	var writing sync.WaitGroup
 	var err error
-	writing.Go(func() { err, write = put(c.member(others[0]), 0, "other", value), time.Since(begun) })
+	writing.Go(func() { err, write = put(c.testNode(others[0]), 0, "other", value), time.Since(begun) })
 	c.want(others[1], 0, "k", value)
 	read = time.Since(begun)
 	writing.Wait()

@@ -83,7 +83,7 @@ func (c *cluster) client(ctx context.Context, clock *atomic.Int64) (history []po
 	var seen [faultKeys]string
 	for ; ctx.Err() == nil; time.Sleep(rand.N(40 * time.Millisecond)) {
 		ids := append(c.ids(), "")
-		m := c.member(ids[rand.N(len(ids))])
+		m := c.testNode(ids[rand.N(len(ids))])
 		for i := 0; m != nil && i < 8; i++ {
 			call := clock.Add(1)
 			a := &access{key: rand.N(faultKeys), write: rand.N(12+time.Now().Unix()%2*400) == 0, cond: rand.N(2) == 0, value: fmt.Sprint(call)}
@@ -116,8 +116,8 @@ func (c *cluster) fault() string {
 		{"power cut of a leader", func() { outage(c.cutPower, leader) }},
 		{"power cut of some", func() { outage(c.cutPower, ids[:1+c.rng.IntN(2)]...) }},
 		{"power cut of all", func() { outage(c.cutPower, ids...) }},
-		{"restart", func() { c.member(leader).Resign(c.t.Context()); outage(c.stop, leader) }},
-		{"broken disk", func() { c.member(ids[0]).broken.Store(true); last(); outage(c.cutPower, ids[0]) }},
+		{"restart", func() { c.testNode(leader).Resign(c.t.Context()); outage(c.stop, leader) }},
+		{"broken disk", func() { c.testNode(ids[0]).broken.Store(true); last(); outage(c.cutPower, ids[0]) }},
 		{"leader alone", func() { c.isolate(leader); last() }},
 		{"halves", func() { cut(func(a, b string) bool { return slices.Contains(half, a) != slices.Contains(half, b) }) }},
 		{"one way out", func() { cut(func(_, to string) bool { return to == ids[0] }) }},
@@ -132,7 +132,7 @@ func (c *cluster) fault() string {
 			}
 		}},
 		{"older copy", func() { // it meets a member that has missed the same writes, while a third is away
-			c.settle()
+			c.awaitConvergence()
 			c.isolate(ids[1])
 			older := c.disks[ids[0]].CrashClone(vfs.CrashCloneCfg{})
 			last()
@@ -141,14 +141,14 @@ func (c *cluster) fault() string {
 			c.startCopies(ids[0])
 			cut(nil)
 			c.must(c.start(ids[2]))
-			c.settle()
+			c.awaitConvergence()
 		}},
 		{"join or removal", func() {
 			if len(ids) == 3 || len(ids) == 4 && c.rng.IntN(2) == 0 {
-				c.join(fmt.Sprint("m", len(c.members))) // the next fault meets it half done
+				c.join(fmt.Sprint("m", len(c.nodes))) // the next fault meets it half done
 				return
 			}
-			c.settle()
+			c.awaitConvergence()
 			c.cutPower(ids[0])
 			c.setRole(ids[0], replicated.Leaving)
 		}},
@@ -162,7 +162,7 @@ func (c *cluster) fault() string {
 
 // judge checks the receipts of all writes, and returns the operations that have had a result, by key.
 func (c *cluster) judge(history []porcupine.Operation) (byKey [faultKeys][]porcupine.Operation) {
-	st := c.member(c.ids()[0])
+	st := c.testNode(c.ids()[0])
 	for _, op := range history {
 		a := op.Input.(*access)
 		var applied int64
@@ -211,7 +211,7 @@ func TestFaults(t *testing.T) {
 			for range 25 {
 				faults[c.fault()]++
 			}
-			c.settle()
+			c.awaitConvergence()
 			stop()
 			clients.Wait()
 			c.compare()

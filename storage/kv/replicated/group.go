@@ -41,7 +41,7 @@ type group struct {
 	reading   reading
 	campaign  campaign
 	packer    packer
-	importing turn
+	importing contextMutex
 	digest    atomic.Pointer[digest]
 	outdated  atomic.Bool               // see witness.go
 	owed      atomic.Uint64             // an outdated member was seen to apply its log so far
@@ -54,10 +54,10 @@ type group struct {
 
 func openGroup(st *Store, s kv.Shard) (*group, error) {
 	g := &group{
-		st: st, shard: s, started: make(chan struct{}), inbox: make(chan raft.RPC, 64), importing: make(turn, 1),
+		st: st, shard: s, started: make(chan struct{}), inbox: make(chan raft.RPC, 64), importing: make(contextMutex, 1),
 		proposals: make(map[proposalID]*proposal),
 	}
-	g.reading.asking = make(turn, 1)
+	g.reading.requesting = make(contextMutex, 1)
 	var err error
 	if g.log, err = openLog(st, s); err != nil {
 		return nil, err

@@ -11,16 +11,16 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// beats gathers the heartbeats of all groups, so that each member gets them in one call.
-type beats struct {
+// heartbeats gathers the heartbeats of all groups, so that each member gets them in one call.
+type heartbeats struct {
 	mu   sync.Mutex
-	next map[string]*beat // by member
-	last map[string]*beat // that has ended
+	next map[string]*heartbeatBatch // by member
+	last map[string]*heartbeatBatch // that has ended
 }
 
-// beat is one call. The request has a shard and a term for each heartbeat. The answer has a byte for each, and then the commit
+// heartbeatBatch is one call. The request has a shard and a term for each heartbeat. The answer has a byte for each, and then the commit
 // indexes and the terms of all shards. A node of kv.FirstVersion appends one more number, which is ignored.
-type beat struct {
+type heartbeatBatch struct {
 	count  int
 	fields peer.Message
 	done   chan struct{} // closed when the rest is set
@@ -35,18 +35,18 @@ type beat struct {
 // heartbeat sends a heartbeat with the next beat. If it is not taken, the member has another term or is of the version before,
 // and must get a message of its own.
 func (g *group) heartbeat(to string, term uint64) (taken bool, err error) {
-	all := &g.st.beats
+	all := &g.st.heartbeats
 	all.mu.Lock()
 	b := all.next[to]
 	if b == nil {
-		b = &beat{done: make(chan struct{})}
+		b = &heartbeatBatch{done: make(chan struct{})}
 		all.next[to] = b
 	}
 	at := b.count
 	b.count, b.fields = at+1, b.fields.Uint(uint64(g.shard), term)
 	all.mu.Unlock()
 	if at == 0 {
-		g.sendBeat(to, b)
+		g.sendHeartbeats(to, b)
 	}
 	<-b.done
 	if _, refused := errors.AsType[peer.RemoteError](b.err); refused {
@@ -55,10 +55,10 @@ func (g *group) heartbeat(to string, term uint64) (taken bool, err error) {
 	return at < len(b.taken) && b.taken[at] == 1, b.err
 }
 
-func (g *group) sendBeat(to string, b *beat) {
+func (g *group) sendHeartbeats(to string, b *heartbeatBatch) {
 	defer close(b.done)
 	peer.Sleep(g.st.life, peer.UntilTick(g.st.cfg.Election/4))
-	all := &g.st.beats
+	all := &g.st.heartbeats
 	all.mu.Lock()
 	delete(all.next, to)
 	all.mu.Unlock()
@@ -77,9 +77,9 @@ func (l *leadership) promptHeartbeats() {
 }
 
 // exchange makes the call of a beat. The terms in the answer prolong the leases of all shards that this member leads.
-func (g *group) exchange(ctx context.Context, to string, b *beat) {
+func (g *group) exchange(ctx context.Context, to string, b *heartbeatBatch) {
 	b.sent = time.Now()
-	d := g.call(ctx, to, append(g.request(opBeat).Uint(uint64(b.count)), b.fields...))
+	d := g.call(ctx, to, append(g.request(opHeartbeats).Uint(uint64(b.count)), b.fields...))
 	if b.taken, b.err = d.Rest, d.Err; len(d.Rest) > b.count {
 		d.Rest = d.Rest[b.count:]
 		b.committed, b.terms = decodePositions(d), decodePositions(d)
@@ -91,7 +91,7 @@ func (g *group) exchange(ctx context.Context, to string, b *beat) {
 	}
 	for s, term := range b.terms[:min(len(b.terms), len(g.st.groups))] {
 		if l := g.st.groups[s].leading.Load(); d.Err == nil && l != nil && term <= l.term && l.g.leads(l.term) {
-			l.hear(to, b.sent)
+			l.recordTerm(to, b.sent)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func (g *group) knows(id string, req *raft.AppendEntriesRequest) bool {
 	if len(req.Entries) > 0 {
 		return false
 	}
-	all := &g.st.beats
+	all := &g.st.heartbeats
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	b := all.last[id]
@@ -111,11 +111,11 @@ func (g *group) knows(id string, req *raft.AppendEntriesRequest) bool {
 		b.committed[g.shard] == req.PrevLogEntry && b.terms[g.shard] == req.Term
 }
 
-func (st *Store) serveBeat(leader string, d *peer.Decoder) (answer peer.Message, err error) {
+func (st *Store) serveHeartbeats(leader string, d *peer.Decoder) (response peer.Message, err error) {
 	for range d.Len() {
 		s, term := d.Uint(), d.Uint()
 		taken := d.Err == nil && s < uint64(len(st.groups)) && term == st.groups[s].raft.CurrentTerm()
-		if answer = answer.Bool(taken); taken {
+		if response = response.Bool(taken); taken {
 			st.groups[s].offer(&raft.AppendEntriesRequest{RPCHeader: header(leader), Term: term})
 		}
 	}
@@ -123,5 +123,5 @@ func (st *Store) serveBeat(leader string, d *peer.Decoder) (answer peer.Message,
 	for s, g := range st.groups {
 		committed[s], terms[s] = g.raft.CommitIndex(), g.raft.CurrentTerm()
 	}
-	return terms.append(committed.append(answer)), d.Err
+	return terms.append(committed.append(response)), d.Err
 }

@@ -103,19 +103,19 @@ type leadership struct {
 	ready   atomic.Bool // a command of this term is applied, and with it all earlier commits
 
 	confirmed  atomic.Pointer[time.Time] // a majority knew no later term at that time
-	confirming turn
-	revoking   turn
+	confirming contextMutex
+	revoking   contextMutex
 
 	prompted atomic.Int64 // number of the last beat; see promptHeartbeats
 
-	passed  time.Time // last attempt to pass the lead on; only group.run uses it
-	sending sync.Map  // by member: since when entries or a snapshot are being sent to it
+	lastTransfer time.Time // last attempt to pass the lead on; only group.run uses it
+	sending      sync.Map  // by member: since when entries or a snapshot are being sent to it
 
-	mu      sync.Mutex
-	writes  int // in progress
-	written time.Time
-	heard   map[string]time.Time // by member: it knew no later term at that time
-	granted map[string]time.Time // when the leases of followers have ended for sure
+	mu            sync.Mutex
+	writes        int // in progress
+	written       time.Time
+	termConfirmed map[string]time.Time // by member: it knew no later term at that time
+	granted       map[string]time.Time // when the leases of followers have ended for sure
 }
 
 // leadership returns the record of a term that this member has won, or of a later one.
@@ -126,8 +126,8 @@ func (g *group) leadership(term uint64) *leadership {
 			return old
 		}
 		l := &leadership{
-			g: g, term: term, elected: time.Now(), confirming: make(turn, 1), revoking: make(turn, 1),
-			heard: make(map[string]time.Time), granted: make(map[string]time.Time),
+			g: g, term: term, elected: time.Now(), confirming: make(contextMutex, 1), revoking: make(contextMutex, 1),
+			termConfirmed: make(map[string]time.Time), granted: make(map[string]time.Time),
 		}
 		l.confirmed.Store(new(time.Time))
 		g.leading.CompareAndSwap(old, l)
@@ -153,12 +153,12 @@ func (g *group) begin(l *leadership) bool {
 	return l.ready.Load()
 }
 
-func (l *leadership) lease() time.Duration { return remaining(l.confirmed.Load().Add(leaseTime)) }
+func (l *leadership) leaderLease() time.Duration { return remaining(l.confirmed.Load().Add(leaseTime)) }
 
 // confirm returns nil if no other leader has committed anything before the call. It does not use raft.VerifyLeader, which
 // counts the answers of members without a vote, and answers to heartbeats that were sent before the call.
 func (l *leadership) confirm(ctx context.Context) error {
-	if l.lease() > leaseTime/2 {
+	if l.leaderLease() > leaseTime/2 {
 		return nil
 	}
 	called := time.Now()
@@ -166,56 +166,56 @@ func (l *leadership) confirm(ctx context.Context) error {
 		return err
 	}
 	defer l.confirming.unlock()
-	if l.lease() > leaseTime/2 || l.confirmed.Load().After(called) {
+	if l.leaderLease() > leaseTime/2 || l.confirmed.Load().After(called) {
 		return nil
 	}
 	others := slices.DeleteFunc(l.g.voters(), func(id string) bool { return id == l.g.st.id })
-	answered := make(chan struct{}, len(others))
+	responded := make(chan struct{}, len(others))
 	for _, id := range others {
 		go func() { // ends within twice Config.Election
-			l.askTerms(id)
-			answered <- struct{}{}
+			l.requestTerms(id)
+			responded <- struct{}{}
 		}()
 	}
-	l.hear(l.g.st.id, time.Now()) // it may be the only voter
+	l.recordTerm(l.g.st.id, time.Now()) // it may be the only voter
 	for left := len(others); l.confirmed.Load().Before(called); left-- {
 		if left == 0 {
 			return errNotLeader
 		}
-		<-answered
+		<-responded
 	}
 	return nil
 }
 
-// askTerms sends a member a beat without heartbeats. The answer confirms this member's terms in all shards.
-func (l *leadership) askTerms(id string) {
+// requestTerms sends a member a beat without heartbeats. The answer confirms this member's terms in all shards.
+func (l *leadership) requestTerms(id string) {
 	ctx, cancel := context.WithTimeout(l.g.st.life, l.g.st.cfg.Election)
 	defer cancel()
-	b := new(beat)
+	b := new(heartbeatBatch)
 	l.g.exchange(ctx, id, b)
 	if _, refused := errors.AsType[peer.RemoteError](b.err); len(b.terms) == 0 && (refused || b.err == nil) { // the version before
 		if p, err := l.g.progress(id); err == nil && p.term <= l.term {
-			l.hear(id, b.sent)
+			l.recordTerm(id, b.sent)
 		}
 	}
 }
 
-// hear notes that a member knew no later term at some time. That prolongs the lease if it makes a majority.
-func (l *leadership) hear(id string, at time.Time) {
+// recordTerm notes that a member knew no later term at some time. That prolongs the lease if it makes a majority.
+func (l *leadership) recordTerm(id string, at time.Time) {
 	voters := l.g.voters()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if now := time.Now(); l.g.leads(l.term) {
-		l.heard[l.g.st.id] = now
+		l.termConfirmed[l.g.st.id] = now
 	}
-	if id != l.g.st.id && at.After(l.heard[id]) {
-		l.heard[id] = at
+	if id != l.g.st.id && at.After(l.termConfirmed[id]) {
+		l.termConfirmed[id] = at
 	}
 	if len(voters) == 0 {
 		return
 	}
-	slices.SortFunc(voters, func(a, b string) int { return l.heard[b].Compare(l.heard[a]) })
-	if t := l.heard[voters[len(voters)/2]]; t.After(*l.confirmed.Load()) && l.g.leads(l.term) {
+	slices.SortFunc(voters, func(a, b string) int { return l.termConfirmed[b].Compare(l.termConfirmed[a]) })
+	if t := l.termConfirmed[voters[len(voters)/2]]; t.After(*l.confirmed.Load()) && l.g.leads(l.term) {
 		l.confirmed.Store(&t)
 	}
 }
@@ -228,7 +228,7 @@ func (l *leadership) grant(follower string) time.Duration {
 		return 0
 	}
 	l.granted[follower] = time.Now().Add(leaseWait)
-	return max(l.lease(), 0)
+	return max(l.leaderLease(), 0)
 }
 
 // beginWrite returns when no follower has a lease. None is granted until endWrite.

@@ -14,7 +14,7 @@ func (c *cluster) readAll(id string, shards kv.Shard, d time.Duration) (waited i
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		for s := range shards {
 			before := time.Now()
-			if _, err := c.member(id).Get(c.t.Context(), s, []byte("k")); !errors.Is(err, kv.ErrNotFound) {
+			if _, err := c.testNode(id).Get(c.t.Context(), s, []byte("k")); !errors.Is(err, kv.ErrNotFound) {
 				c.must(err)
 			}
 			if time.Since(before) > 0 {
@@ -37,7 +37,7 @@ func TestLeasesAreRenewedTogether(t *testing.T) {
 		}
 		for s := range kv.Shard(shards) {
 			c.readAll("c", shards, time.Second)
-			c.must(put(c.member("b"), s, "k", "new"))
+			c.must(put(c.testNode("b"), s, "k", "new"))
 			c.want("c", s, "k", "new")
 		}
 	})
@@ -46,13 +46,13 @@ func TestLeasesAreRenewedTogether(t *testing.T) {
 // A leader that is cut off steps down only after Config.Election. Its lease ends before that.
 func TestLeaderAloneLosesItsLease(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.member("a"), 0, "k", 1))
+		c.must(put(c.testNode("a"), 0, "k", 1))
 		c.isolate("a")
 		time.Sleep(200 * time.Millisecond)
-		if !c.member("a").Leads(0) {
+		if !c.testNode("a").Leads(0) {
 			t.Fatal("the member does not lead")
 		}
-		if v, err := c.member("a").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
+		if v, err := c.testNode("a").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 			t.Errorf("it reads %q, %v, want ErrUnavailable", v.Data, err)
 		}
 	})

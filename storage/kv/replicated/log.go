@@ -53,14 +53,14 @@ type logStore struct {
 	st       *Store
 	shard    kv.Shard
 	snapshot atomic.Pointer[raft.SnapshotMeta] // its Index is 0 if there is none
-	cutting  turn
+	cutting  contextMutex
 	cache    [cachedEntries]atomic.Pointer[raft.Log]
 	voteTerm []byte // waits for the candidate, to be written with it
 	writing  stopwatch
 }
 
 func openLog(st *Store, s kv.Shard) (*logStore, error) {
-	l := &logStore{st: st, shard: s, cutting: make(turn, 1)}
+	l := &logStore{st: st, shard: s, cutting: make(contextMutex, 1)}
 	meta := new(raft.SnapshotMeta)
 	text, err := l.Get([]byte(keySnapshot))
 	if err == nil && text != nil {

@@ -23,12 +23,12 @@ type readPoint struct {
 
 // reading is how a follower learns what it must have applied before it reads. Concurrent reads share a question.
 type reading struct {
-	asking  turn
-	rounds  atomic.Uint64 // questions that were begun
-	revoked atomic.Uint64 // number of times that a leader has taken leases back
-	last    atomic.Pointer[readPoint]
-	used    atomic.Bool                        // there was a read after the last question
-	cancel  atomic.Pointer[context.CancelFunc] // of the last question
+	requesting contextMutex
+	rounds     atomic.Uint64 // questions that were begun
+	revoked    atomic.Uint64 // number of times that a leader has taken leases back
+	last       atomic.Pointer[readPoint]
+	used       atomic.Bool                        // there was a read after the last question
+	cancel     atomic.Pointer[context.CancelFunc] // of the last question
 }
 
 func (r *reading) leased(p *readPoint) bool {
@@ -43,7 +43,7 @@ func (r *reading) expiring() bool {
 
 // current reports whether the state is known to be current without asking anybody.
 func (g *group) current() bool {
-	if l := g.leading.Load(); l != nil && l.ready.Load() && l.lease() > 0 {
+	if l := g.leading.Load(); l != nil && l.ready.Load() && l.leaderLease() > 0 {
 		return g.raft.CommitIndex() <= g.applied.Load() && g.leads(l.term)
 	}
 	if !g.reading.used.Load() {
@@ -88,26 +88,26 @@ func (g *group) readPoint(ctx context.Context) (*readPoint, error) {
 	}
 	r := &g.reading
 	before := r.rounds.Load()
-	if err := r.asking.lock(ctx); err != nil {
+	if err := r.requesting.lock(ctx); err != nil {
 		return nil, err
 	}
-	defer r.asking.unlock()
+	defer r.requesting.unlock()
 	if p := r.last.Load(); p != nil && p.round > before || r.leased(p) {
 		return p, nil
 	}
-	return g.ask(ctx)
+	return g.requestReadPoint(ctx)
 }
 
-// ask asks the leader for a read point. The same call renews the leases that this member uses in the leader's other shards.
+// requestReadPoint asks the leader for a read point. The same call renews the leases that this member uses in the leader's other shards.
 // The caller holds reading.asking.
-func (g *group) ask(ctx context.Context) (*readPoint, error) {
+func (g *group) requestReadPoint(ctx context.Context) (*readPoint, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.st.cfg.Election)
 	defer cancel()
 	g.reading.cancel.Store(&cancel)
 	leader, groups, request := g.leader(), []*group{g}, g.request(opRead)
 	for _, other := range g.st.groups {
-		if other.leader() == leader && other.reading.expiring() && other.reading.asking.tryLock() {
-			defer other.reading.asking.unlock()
+		if other.leader() == leader && other.reading.expiring() && other.reading.requesting.tryLock() {
+			defer other.reading.requesting.unlock()
 			groups = append(groups, other)
 		}
 	}
@@ -120,12 +120,12 @@ func (g *group) ask(ctx context.Context) (*readPoint, error) {
 		g.reading.used.Store(false)
 		points[i] = &readPoint{leader: leader, round: g.reading.rounds.Add(1), revoked: g.reading.revoked.Load()}
 	}
-	asked := time.Now()
+	requested := time.Now()
 	d := g.call(ctx, leader, request)
 	for i, p := range points { // the version before answers only for the first
 		p.term, p.position = d.Uint(), d.Uint()
 		lease := time.Duration(d.Uint())
-		if p.until, p.granted = asked.Add(lease), lease > 0; d.Err == nil && p.term > 0 {
+		if p.until, p.granted = requested.Add(lease), lease > 0; d.Err == nil && p.term > 0 {
 			groups[i].reading.last.Store(p)
 			groups[i].learn(p)
 		}
@@ -139,17 +139,17 @@ func (g *group) ask(ctx context.Context) (*readPoint, error) {
 // serveRead answers ask. Term 0 says that this member does not lead a shard, or would have to wait to know it.
 func (g *group) serveRead(ctx context.Context, follower string, d *peer.Decoder) []byte {
 	p, lease, _ := g.leaderPoint(ctx, follower)
-	answer := peer.Message{}.Uint(p.term, p.position, uint64(lease))
+	response := peer.Message{}.Uint(p.term, p.position, uint64(lease))
 	for range min(d.Len(), len(g.st.groups)) {
 		p, lease = readPoint{}, 0
 		if s := d.Uint(); d.Err == nil && s < uint64(len(g.st.groups)) {
-			if l := g.st.groups[s].leading.Load(); l != nil && l.ready.Load() && l.lease() > 0 {
+			if l := g.st.groups[s].leading.Load(); l != nil && l.ready.Load() && l.leaderLease() > 0 {
 				p, lease, _ = l.point(follower)
 			}
 		}
-		answer = answer.Uint(p.term, p.position, uint64(lease))
+		response = response.Uint(p.term, p.position, uint64(lease))
 	}
-	return answer
+	return response
 }
 
 // leaderPoint is readPoint on the leader. For a follower it also returns the length of a lease.

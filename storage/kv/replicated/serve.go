@@ -24,8 +24,8 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	switch op {
 	case opAppend:
 		return g.serveAppend(c.Member(), d)
-	case opBeat:
-		return st.serveBeat(c.Member(), d)
+	case opHeartbeats:
+		return st.serveHeartbeats(c.Member(), d)
 	case opVote:
 		return g.serveJSON(d, new(raft.RequestVoteRequest))
 	case opPreVote:
@@ -57,8 +57,8 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 
 // deliver passes a request to the library and returns its answer.
 func (g *group) deliver(rpc raft.RPC) (any, error) {
-	answer := make(chan raft.RPCResponse, 1)
-	rpc.RespChan = answer
+	response := make(chan raft.RPCResponse, 1)
+	rpc.RespChan = response
 	if g.stalled() {
 		return nil, errStalled
 	}
@@ -67,7 +67,7 @@ func (g *group) deliver(rpc raft.RPC) (any, error) {
 	case <-g.st.life.Done():
 	}
 	select {
-	case r := <-answer:
+	case r := <-response:
 		return r.Response, errors.Join(r.Error, g.st.Err()) // after a failure, what the answer promises may not be stored
 	case <-g.st.life.Done():
 		return nil, g.st.Err()

@@ -23,8 +23,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
 )
 
-// member is a running member with all its parts.
-type member struct {
+// testNode is a running member with all its parts.
+type testNode struct {
 	*replicated.Store
 	cfg    replicated.Config
 	off    atomic.Bool // the power is cut: nobody hears what it still says
@@ -38,7 +38,7 @@ func openLocal(fsys vfs.FS, dir string, shards int) (*local.Store, error) {
 }
 
 // start starts a member. The member "a" founds the cluster if it is new.
-func (m *member) start(net *peertest.Network, fsys vfs.FS, id string, shards int) (err error) {
+func (m *testNode) start(net *peertest.Network, fsys vfs.FS, id string, shards int) (err error) {
 	c := &m.cfg
 	if c.State, err = openLocal(fsys, id+"/state", shards); err != nil {
 		return err
@@ -60,7 +60,7 @@ func (m *member) start(net *peertest.Network, fsys vfs.FS, id string, shards int
 	return nil
 }
 
-func (m *member) stop() error {
+func (m *testNode) stop() error {
 	var closing sync.WaitGroup
 	if m.Store != nil {
 		closing.Go(func() { _ = m.Store.Close() })
@@ -70,21 +70,21 @@ func (m *member) stop() error {
 	return errors.Join(m.cfg.Log.Close(), m.cfg.State.Close())
 }
 
-func (m *member) introduce(members []replicated.Member) {
+func (m *testNode) introduce(nodes []replicated.Member) {
 	addresses := map[string]string{}
-	for _, o := range members {
+	for _, o := range nodes {
 		if o.Role != replicated.Leaving {
 			addresses[o.ID] = o.ID
 		}
 	}
 	m.cfg.Node.SetMembers(addresses, nil)
-	m.SetMembers(slices.Clone(members))
+	m.SetMembers(slices.Clone(nodes))
 }
 
-// settled reports whether all shards have the voters that they should, and can be read.
-func (m *member) settled(members []replicated.Member) bool {
+// converged reports whether all shards have the voters that they should, and can be read.
+func (m *testNode) converged(nodes []replicated.Member) bool {
 	for s, status := range m.Status() {
-		want := replicated.Voters(members, kv.Shard(s))
+		want := replicated.Voters(nodes, kv.Shard(s))
 		slices.Sort(want)
 		slices.Sort(status.Voters)
 		if status.Outdated || !slices.Equal(status.Voters, want) || m.CatchUp(context.Background(), kv.Shard(s)) != nil {
@@ -106,23 +106,23 @@ func eventually(holds func() bool) bool {
 // cluster has members with the times of a real one and very short logs, each on a disk whose power can be cut. It is for
 // the clock of synctest.
 type cluster struct {
-	t       *testing.T
-	shards  int
-	net     peertest.Network
-	rng     *rand.Rand
-	disks   map[string]*vfs.MemFS
-	members []replicated.Member
-	copied  bool         // members that start are told that their disks are copies
-	lag     atomic.Int64 // nanoseconds that most messages take longer
+	t      *testing.T
+	shards int
+	net    peertest.Network
+	rng    *rand.Rand
+	disks  map[string]*vfs.MemFS
+	nodes  []replicated.Member
+	copied bool         // members that start are told that their disks are copies
+	lag    atomic.Int64 // nanoseconds that most messages take longer
 
 	compress atomic.Bool // the result of Config.Compress
 
 	mu      sync.Mutex
-	running map[string]*member
+	running map[string]*testNode
 }
 
 func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
-	c := &cluster{t: t, shards: shards, rng: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*vfs.MemFS{}, running: map[string]*member{}}
+	c := &cluster{t: t, shards: shards, rng: rand.New(rand.NewPCG(seed, 0)), disks: map[string]*vfs.MemFS{}, running: map[string]*testNode{}}
 	c.compress.Store(true)
 	c.net.Delay = func() time.Duration {
 		if rand.N(50) == 0 {
@@ -136,7 +136,7 @@ func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
 		time.Sleep(time.Minute) // for calls that have nobody to answer them
 	})
 	c.join(ids...)
-	c.settle()
+	c.awaitConvergence()
 	return c
 }
 
@@ -158,7 +158,7 @@ func (c *cluster) ids() (ids []string) {
 	return ids
 }
 
-func (c *cluster) member(id string) *member {
+func (c *cluster) testNode(id string) *testNode {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.running[id]
@@ -169,22 +169,22 @@ func (c *cluster) join(ids ...string) {
 		if c.disks[id] == nil {
 			c.disks[id] = vfs.NewCrashableMem()
 		}
-		c.members = append(c.members, replicated.Member{ID: id})
+		c.nodes = append(c.nodes, replicated.Member{ID: id})
 		c.must(c.start(id))
 		c.setRole(id, replicated.Eligible)
 	}
 }
 
 func (c *cluster) setRole(id string, r replicated.Role) {
-	c.members[slices.IndexFunc(c.members, func(m replicated.Member) bool { return m.ID == id })].Role = r
+	c.nodes[slices.IndexFunc(c.nodes, func(m replicated.Member) bool { return m.ID == id })].Role = r
 	for _, id := range c.ids() {
-		c.member(id).introduce(c.members)
+		c.testNode(id).introduce(c.nodes)
 	}
 }
 
 func (c *cluster) start(ids ...string) error {
 	for _, id := range ids {
-		m := &member{cfg: replicated.Default()}
+		m := &testNode{cfg: replicated.Default()}
 		m.cfg.Kept, m.cfg.Copied = 16, c.copied
 		m.cfg.Compress = c.compress.Load
 		disk := errorfs.Wrap(c.disks[id], errorfs.InjectorFunc(func(op errorfs.Op) error {
@@ -196,7 +196,7 @@ func (c *cluster) start(ids ...string) error {
 		if err := m.start(&c.net, disk, id, c.shards); err != nil {
 			return err
 		}
-		m.introduce(c.members)
+		m.introduce(c.nodes)
 		c.mu.Lock()
 		c.running[id] = m
 		c.mu.Unlock()
@@ -213,7 +213,7 @@ func (c *cluster) startCopies(ids ...string) {
 func (c *cluster) stop(ids ...string) {
 	var all sync.WaitGroup
 	for _, id := range ids {
-		m := c.member(id)
+		m := c.testNode(id)
 		c.mu.Lock()
 		delete(c.running, id)
 		c.mu.Unlock()
@@ -230,7 +230,7 @@ func (c *cluster) stop(ids ...string) {
 func (c *cluster) cutPower(ids ...string) {
 	for _, id := range ids {
 		c.net.Unplug(id)
-		c.member(id).off.Store(true)
+		c.testNode(id).off.Store(true)
 		c.disks[id] = c.disks[id].CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: []int{0, 0, 50, 100}[c.rng.IntN(4)], RNG: c.rng})
 	}
 	c.stop(ids...)
@@ -240,14 +240,14 @@ func (c *cluster) isolate(ids ...string) {
 	c.net.Cut(func(from, to string) bool { return slices.Contains(ids, from) || slices.Contains(ids, to) })
 }
 
-func (c *cluster) settle() {
+func (c *cluster) awaitConvergence() {
 	c.t.Helper()
 	for _, id := range c.ids() {
-		if !eventually(func() bool { return c.member(id).settled(c.members) }) {
+		if !eventually(func() bool { return c.testNode(id).converged(c.nodes) }) {
 			for _, id := range c.ids() {
-				c.t.Logf("%s: %+v, %v", id, c.member(id).Status(), c.member(id).Err())
+				c.t.Logf("%s: %+v, %v", id, c.testNode(id).Status(), c.testNode(id).Err())
 			}
-			c.t.Fatalf("member %s does not settle with %v", id, c.members)
+			c.t.Fatalf("member %s does not settle with %v", id, c.nodes)
 		}
 	}
 }
@@ -255,7 +255,7 @@ func (c *cluster) settle() {
 // leader returns a member that takes itself for the leader of a shard, and the others.
 func (c *cluster) leader(s kv.Shard) (leader string, others []string) {
 	ids := c.ids()
-	at := max(0, slices.IndexFunc(ids, func(id string) bool { return c.member(id).Status()[s].Leader == id }))
+	at := max(0, slices.IndexFunc(ids, func(id string) bool { return c.testNode(id).Status()[s].Leader == id }))
 	leader = ids[at]
 	return leader, slices.Delete(ids, at, at+1)
 }
@@ -269,7 +269,7 @@ func put(st kv.Store, s kv.Shard, key string, value any) error {
 
 func (c *cluster) want(id string, s kv.Shard, key string, value any) {
 	c.t.Helper()
-	if v, err := c.member(id).Get(context.Background(), s, []byte(key)); err != nil || string(v.Data) != fmt.Sprint(value) {
+	if v, err := c.testNode(id).Get(context.Background(), s, []byte(key)); err != nil || string(v.Data) != fmt.Sprint(value) {
 		c.t.Fatalf("member %s has %.20q for %s (%v), want %.20v", id, v.Data, key, err, value)
 	}
 }
@@ -280,7 +280,7 @@ func (c *cluster) compare() {
 	for s := range kv.Shard(c.shards) {
 		states := map[string][]string{}
 		for _, id := range c.ids() {
-			v, err := c.member(id).View(context.Background(), s)
+			v, err := c.testNode(id).View(context.Background(), s)
 			c.must(err)
 			rows, it := peer.Message{}.Uint(uint64(v.Index())), v.Scan(kv.ScanOptions{})
 			for ok := it.First(); ok; ok = it.Next() {

@@ -63,16 +63,16 @@ func Default() Config {
 
 // Store implements kv.Store on one member.
 type Store struct {
-	cfg     Config
-	id      string
-	groups  []*group
-	members atomic.Pointer[[]Member]
+	cfg    Config
+	id     string
+	groups []*group
+	nodes  atomic.Pointer[[]Member]
 
-	opened    chan struct{} // closed when groups is complete
-	recalling sync.Mutex
-	marked    bool // the log has keyOutdated; guarded by recalling
-	beats     beats
-	batches   sync.Pool // of *kv.Batch, for entries while they are applied
+	opened     chan struct{} // closed when groups is complete
+	recalling  sync.Mutex
+	marked     bool // the log has keyOutdated; guarded by recalling
+	heartbeats heartbeats
+	batches    sync.Pool // of *kv.Batch, for entries while they are applied
 
 	life  context.Context // ends when the store fails or is closed
 	end   context.CancelCauseFunc
@@ -90,8 +90,8 @@ func Open(cfg Config) (*Store, error) {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
 	st := &Store{cfg: cfg, id: cfg.Node.ID(), opened: make(chan struct{})}
-	st.beats.next, st.beats.last = make(map[string]*beat), make(map[string]*beat)
-	st.members.Store(new([]Member))
+	st.heartbeats.next, st.heartbeats.last = make(map[string]*heartbeatBatch), make(map[string]*heartbeatBatch)
+	st.nodes.Store(new([]Member))
 	st.batches.New = func() any { return new(kv.Batch) }
 	st.life, st.end = context.WithCancelCause(context.Background())
 	for s := range kv.Shard(cfg.State.Shards()) {
@@ -214,10 +214,10 @@ func (s *signal) notify() {
 	}
 }
 
-// turn is a mutex whose wait ends with a context. It has a capacity of 1.
-type turn chan struct{}
+// contextMutex is a mutex whose wait ends with a context. It has a capacity of 1.
+type contextMutex chan struct{}
 
-func (t turn) lock(ctx context.Context) error {
+func (t contextMutex) lock(ctx context.Context) error {
 	select {
 	case t <- struct{}{}:
 		return nil
@@ -226,7 +226,7 @@ func (t turn) lock(ctx context.Context) error {
 	}
 }
 
-func (t turn) tryLock() bool {
+func (t contextMutex) tryLock() bool {
 	select {
 	case t <- struct{}{}:
 		return true
@@ -235,4 +235,4 @@ func (t turn) tryLock() bool {
 	}
 }
 
-func (t turn) unlock() { <-t }
+func (t contextMutex) unlock() { <-t }

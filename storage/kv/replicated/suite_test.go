@@ -24,7 +24,7 @@ var flags = func() *kvtest.Flags {
 // three is a cluster on one file system, used through a member that has joined.
 type three struct {
 	kv.Store
-	all []*member
+	all []*testNode
 }
 
 func (c *three) Close() error {
@@ -36,18 +36,18 @@ func (c *three) Close() error {
 }
 
 func openThree(fsys vfs.FS) (kv.Store, error) {
-	c, net, members := new(three), new(peertest.Network), []replicated.Member{{ID: "a"}, {ID: "b"}, {ID: "c"}}
-	for _, o := range members {
-		m := &member{cfg: replicated.Config{Election: time.Second, Timeout: 5 * time.Minute, Kept: 1 << 20}}
+	c, net, nodes := new(three), new(peertest.Network), []replicated.Member{{ID: "a"}, {ID: "b"}, {ID: "c"}}
+	for _, o := range nodes {
+		m := &testNode{cfg: replicated.Config{Election: time.Second, Timeout: 5 * time.Minute, Kept: 1 << 20}}
 		if err := m.start(net, fsys, o.ID, kvtest.Shards); err != nil {
 			return nil, err
 		}
 		c.Store, c.all = m, append(c.all, m)
 	}
 	for _, m := range c.all {
-		m.introduce(members)
+		m.introduce(nodes)
 	}
-	if !eventually(func() bool { return c.all[2].settled(members) }) {
+	if !eventually(func() bool { return c.all[2].converged(nodes) }) {
 		return nil, errors.New("the cluster does not settle")
 	}
 	return c, nil

@@ -28,7 +28,7 @@ const (
 	opProgress   = 9
 	opDigest     = 10
 	opPause      = 11
-	opBeat       = 12
+	opHeartbeats = 12
 )
 
 // messageLen is the size after which a message gets no further entry or row.
@@ -45,8 +45,8 @@ func (g *group) call(ctx context.Context, to string, request []byte) *peer.Decod
 	if err := g.st.Err(); err != nil {
 		return &peer.Decoder{Err: err}
 	}
-	answer, err := g.st.cfg.Node.Call(ctx, to, Method, request)
-	return &peer.Decoder{Rest: answer, Err: err}
+	response, err := g.st.cfg.Node.Call(ctx, to, Method, request)
+	return &peer.Decoder{Rest: response, Err: err}
 }
 
 func header(id string) raft.RPCHeader {
@@ -145,7 +145,7 @@ func (t transport) RequestVote(id raft.ServerID, _ raft.ServerAddress, req *raft
 
 func (t transport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	if err := t.mayAsk(string(id)); errors.Is(err, errOutdated) {
-		return t.askAll(req, resp)
+		return t.requestAllPreVotes(req, resp)
 	} else if err != nil {
 		return err
 	}

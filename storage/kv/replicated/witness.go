@@ -143,9 +143,9 @@ func (g *group) mayAsk(id string) error {
 	return err
 }
 
-// askAll gets a pre-vote only if all voters grant theirs. Then this member has every entry that any of them has kept, whatever
+// requestAllPreVotes gets a pre-vote only if all voters grant theirs. Then this member has every entry that any of them has kept, whatever
 // some have forgotten. So a cluster starts after all its folders were moved, but not if entries are known to be lost.
-func (t transport) askAll(req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+func (t transport) requestAllPreVotes(req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	for _, id := range t.voters() {
 		if id == t.st.id {
 			continue

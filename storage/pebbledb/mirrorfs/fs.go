@@ -107,7 +107,7 @@ func (m *FS) open(name string, open func(i int) (vfs.File, error)) (vfs.File, er
 	err := m.all(false, func(i int) error {
 		c, err := open(i)
 		if err == nil {
-			f.copies[i] = c
+			f.replicas[i] = c
 		}
 		return err
 	})
@@ -129,7 +129,7 @@ func (m *FS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 			continue
 		}
 		if c, err := m.FS.Open(m.in(i, name), o...); err == nil {
-			f.copies[i], opened = c, true
+			f.replicas[i], opened = c, true
 		} else {
 			failure = err
 		}
@@ -241,17 +241,17 @@ func (l locks) Close() error {
 
 // file implements vfs.File.
 type file struct {
-	m      *FS
-	copies [Copies]vfs.File
-	offset int64 // of Read
+	m        *FS
+	replicas [Copies]vfs.File
+	offset   int64 // of Read
 }
 
 func (f *file) all(parallel bool, change func(vfs.File) error) error {
 	return f.m.all(parallel, func(i int) error {
-		if f.copies[i] == nil {
+		if f.replicas[i] == nil {
 			return os.ErrNotExist
 		}
-		return change(f.copies[i])
+		return change(f.replicas[i])
 	})
 }
 
@@ -293,10 +293,10 @@ func (f *file) Fd() uintptr                 { return vfs.InvalidFd }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	return first(f.m, func(i int) (int, error) {
-		if f.copies[i] == nil {
+		if f.replicas[i] == nil {
 			return 0, os.ErrNotExist
 		}
-		return f.copies[i].ReadAt(p, off)
+		return f.replicas[i].ReadAt(p, off)
 	})
 }
 
@@ -310,16 +310,16 @@ func (f *file) Read(p []byte) (int, error) {
 
 func (f *file) Stat() (vfs.FileInfo, error) {
 	return first(f.m, func(i int) (vfs.FileInfo, error) {
-		if f.copies[i] == nil {
+		if f.replicas[i] == nil {
 			return nil, os.ErrNotExist
 		}
-		return f.copies[i].Stat()
+		return f.replicas[i].Stat()
 	})
 }
 
 // Close returns no error. What counts was synced before.
 func (f *file) Close() error {
-	for _, c := range f.copies {
+	for _, c := range f.replicas {
 		if c != nil {
 			_ = c.Close()
 		}

@@ -18,9 +18,9 @@ func damageOf(ref blobref.Ref, id blobref.DeviceID, err error) blobpool.Damage {
 	return blobpool.Damage{Ref: ref, Device: id, Err: err}
 }
 
-// heal verifies a replica that was reported as damaged or missing, and creates the replicas that the blob lacks. It reports
+// repairDamage verifies a replica that was reported as damaged or missing, and creates the replicas that the blob lacks. It reports
 // whether it has changed anything.
-func (r *Repairer) heal(ctx context.Context, d blobpool.Damage) (bool, error) {
+func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, error) {
 	key := unrepairableKey{d.Ref.ID, d.Device}
 	if r.givenUp(key) {
 		return false, nil

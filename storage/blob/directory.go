@@ -25,9 +25,9 @@ import (
 //	index.damaged/         the last index that was damaged
 //	snapshots/NAME/        hard links to these files while a snapshot is in use
 const (
-	deviceFile   = "device.json"
-	folderFormat = 1
-	segmentExt   = ".seg"
+	deviceFile = "device.json"
+	dirFormat  = 1
+	segmentExt = ".seg"
 )
 
 // deviceJSON is the content of device.json.
@@ -46,8 +46,8 @@ func decodeDevice(p []byte) (deviceJSON, error) {
 	if err := json.Unmarshal(p, &f); err != nil {
 		return j, fmt.Errorf("%w: %s: %w", errFormat, deviceFile, err)
 	}
-	if f.Format > folderFormat {
-		return j, fmt.Errorf("%w: format %d, this program knows %d", ErrNewerFormat, f.Format, folderFormat)
+	if f.Format > dirFormat {
+		return j, fmt.Errorf("%w: format %d, this program knows %d", ErrNewerFormat, f.Format, dirFormat)
 	}
 	if err := json.Unmarshal(p, &j); err != nil {
 		return j, fmt.Errorf("%w: %s: %w", errFormat, deviceFile, err)
@@ -58,8 +58,8 @@ func decodeDevice(p []byte) (deviceJSON, error) {
 	return j, nil
 }
 
-// lockFolder locks the folder for this process.
-func lockFolder(fsys vfs.FS, name string) (io.Closer, error) {
+// lockDir locks the folder for this process.
+func lockDir(fsys vfs.FS, name string) (io.Closer, error) {
 	l, err := fsys.Lock(name)
 	var pe *fs.PathError
 	switch {
@@ -72,13 +72,13 @@ func lockFolder(fsys vfs.FS, name string) (io.Closer, error) {
 	}
 }
 
-// claimFolder checks that the folder belongs to the device. If it is new, it creates the device's files.
-func claimFolder(fsys vfs.FS, dir string, id blobref.DeviceID) error {
+// claimDir checks that the folder belongs to the device. If it is new, it creates the device's files.
+func claimDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	name := fsys.PathJoin(dir, deviceFile)
 	p, err := readSmallFile(fsys, name)
 	switch {
 	case oserror.IsNotExist(err):
-		return makeFolder(fsys, dir, id)
+		return makeDir(fsys, dir, id)
 	case err != nil:
 		return fmt.Errorf("read %s: %w", deviceFile, err)
 	}
@@ -88,7 +88,7 @@ func claimFolder(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 		if err := fsys.Rename(name, name+".damaged"); err != nil {
 			return fmt.Errorf("set %s aside: %w", deviceFile, err)
 		}
-		return makeFolder(fsys, dir, id)
+		return makeDir(fsys, dir, id)
 	}
 	if err != nil {
 		return err
@@ -101,12 +101,12 @@ func claimFolder(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	return mkdirSynced(fsys, dir, "segments")
 }
 
-// makeFolder creates the files of a new device. It writes device.json last, so a folder with that file is complete.
-func makeFolder(fsys vfs.FS, dir string, id blobref.DeviceID) error {
+// makeDir creates the files of a new device. It writes device.json last, so a folder with that file is complete.
+func makeDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	if err := mkdirSynced(fsys, dir, "segments"); err != nil {
 		return err
 	}
-	p, err := json.MarshalIndent(deviceJSON{Format: folderFormat, Device: id, Created: time.Now().UTC().Truncate(time.Second)}, "", "  ")
+	p, err := json.MarshalIndent(deviceJSON{Format: dirFormat, Device: id, Created: time.Now().UTC().Truncate(time.Second)}, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", deviceFile, err)
 	}
@@ -117,20 +117,20 @@ func makeFolder(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	if err := fsys.Rename(tmp, fsys.PathJoin(dir, deviceFile)); err != nil {
 		return fmt.Errorf("rename %s: %w", deviceFile, err)
 	}
-	if err := syncFolder(fsys, dir); err != nil {
+	if err := syncDir(fsys, dir); err != nil {
 		return err
 	}
-	return syncFolder(fsys, fsys.PathDir(dir)) // makes the entry of the folder in its parent durable
+	return syncDir(fsys, fsys.PathDir(dir)) // makes the entry of the folder in its parent durable
 }
 
 func mkdirSynced(fsys vfs.FS, dir, name string) error {
 	if err := fsys.MkdirAll(fsys.PathJoin(dir, name), 0o700); err != nil {
 		return fmt.Errorf("make folder %s: %w", name, err)
 	}
-	return syncFolder(fsys, dir)
+	return syncDir(fsys, dir)
 }
 
-func syncFolder(fsys vfs.FS, dir string) error {
+func syncDir(fsys vfs.FS, dir string) error {
 	f, err := fsys.OpenDir(dir)
 	if err != nil {
 		return fmt.Errorf("open folder: %w", err)

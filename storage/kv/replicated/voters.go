@@ -31,12 +31,12 @@ type Member struct {
 
 // SetMembers says who the members are, in the same order on all of them. The leader of each shard moves its group towards
 // that, one step at a time; any later leader can go on. A member that is not named is left as it is.
-func (st *Store) SetMembers(members []Member) { st.members.Store(&members) }
+func (st *Store) SetMembers(nodes []Member) { st.nodes.Store(&nodes) }
 
 // Voters returns the members that are to vote for a shard: three, or five for the control shard if there are five, in as
 // many zones as possible. The first is to lead.
-func Voters(members []Member, s kv.Shard) []string {
-	left := slices.DeleteFunc(slices.Clone(members), func(m Member) bool { return m.Role != Eligible })
+func Voters(nodes []Member, s kv.Shard) []string {
+	left := slices.DeleteFunc(slices.Clone(nodes), func(m Member) bool { return m.Role != Eligible })
 	if len(left) == 0 {
 		return nil
 	}
@@ -59,13 +59,13 @@ func Voters(members []Member, s kv.Shard) []string {
 // reconfigure takes the next step towards the members that are wanted, and reports whether it has taken one. Members are
 // added before others are taken away, and one that is away holds up no other step.
 func (g *group) reconfigure(l *leadership) bool {
-	members := *g.st.members.Load()
-	want, voters, servers := Voters(members, g.shard), g.voters(), g.servers()
+	nodes := *g.st.nodes.Load()
+	want, voters, servers := Voters(nodes, g.shard), g.voters(), g.servers()
 	if len(want) == 0 {
 		return false
 	}
 	timeout := g.st.cfg.Election
-	for _, m := range members {
+	for _, m := range nodes {
 		id, address := raft.ServerID(m.ID), raft.ServerAddress(m.ID)
 		in, votes := slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id }), slices.Contains(voters, m.ID)
 		switch {
@@ -77,8 +77,8 @@ func (g *group) reconfigure(l *leadership) bool {
 			return g.succeeds(g.raft.AddVoter(id, address, 0, timeout))
 		}
 	}
-	for _, m := range members {
-		if m.ID != g.st.id && slices.Contains(voters, m.ID) && !slices.Contains(want, m.ID) && len(voters) > len(want) && g.canSpare(voters, m.ID) {
+	for _, m := range nodes {
+		if m.ID != g.st.id && slices.Contains(voters, m.ID) && !slices.Contains(want, m.ID) && len(voters) > len(want) && g.canRemoveVoter(voters, m.ID) {
 			return g.succeeds(g.raft.DemoteVoter(raft.ServerID(m.ID), 0, timeout))
 		}
 	}
@@ -86,9 +86,9 @@ func (g *group) reconfigure(l *leadership) bool {
 	if at := slices.Index(want, g.st.id); at > 0 {
 		want = want[:1]
 	}
-	if want[0] != g.st.id && time.Since(l.elected) > 4*timeout && time.Since(l.passed) > 10*timeout &&
+	if want[0] != g.st.id && time.Since(l.elected) > 4*timeout && time.Since(l.lastTransfer) > 10*timeout &&
 		g.transfer(slices.DeleteFunc(want, l.stuck)) {
-		l.passed = time.Now()
+		l.lastTransfer = time.Now()
 	}
 	return false
 }
@@ -100,11 +100,11 @@ func (l *leadership) stuck(id string) bool {
 	return ok && time.Since(since.(time.Time)) > l.g.st.cfg.Election/2
 }
 
-// canSpare reports whether the voters have a majority that answers without one of them.
-func (g *group) canSpare(voters []string, spare string) bool {
+// canRemoveVoter reports whether the voters have a majority that answers without one of them.
+func (g *group) canRemoveVoter(voters []string, removed string) bool {
 	up := 0
 	for _, id := range voters {
-		if id == spare {
+		if id == removed {
 			continue
 		}
 		if p, err := g.progress(id); err == nil && !p.stalled {
