@@ -12,19 +12,34 @@ func repairChunk(b []byte, number uint32, left int64) bool {
 		copy(b, trailer(number))
 		return true
 	}
+	if len(b) >= recycleHeader &&
+		(repairLength(b, number) || repairContent(b, number, syncHeader) || repairContent(b, number, recycleHeader)) {
+		return true
+	}
 	if len(b) < syncHeader {
 		clear(b) // the padding at the end of a block
 		return true
 	}
+	return false
+}
+
+// repairLength repairs a flipped bit in the length of a chunk. If that does not make the chunk valid, b is unchanged.
+func repairLength(b []byte, number uint32) bool {
 	length := binary.LittleEndian.Uint16(b[4:])
 	for bit := range 16 {
 		binary.LittleEndian.PutUint16(b[4:], length^1<<bit)
-		if part, _ := chunkAt(b, number); part != partNone {
+		if part, _, _ := chunkAt(b, number); part != partNone {
 			return true
 		}
 	}
 	binary.LittleEndian.PutUint16(b[4:], length)
-	size := syncHeader + int(length)
+	return false
+}
+
+// repairContent repairs a flipped bit in the checksum of a chunk, or in the bytes that the checksum covers. header is
+// the assumed size of the header, because the type may be damaged. If the chunk does not become valid, b is unchanged.
+func repairContent(b []byte, number uint32, header int) bool {
+	size := header + int(binary.LittleEndian.Uint16(b[4:]))
 	if size > len(b) {
 		return false
 	}
@@ -38,8 +53,11 @@ func repairChunk(b []byte, number uint32, left int64) bool {
 		return false
 	}
 	b[6+at] ^= 1 << bit
-	part, _ := chunkAt(b, number)
-	return part != partNone
+	if part, _, _ := chunkAt(b, number); part == partNone {
+		b[6+at] ^= 1 << bit
+		return false
+	}
+	return true
 }
 
 // rawChecksum undoes the transformation that Pebble applies to a CRC before it stores it.

@@ -27,7 +27,10 @@ func TestPebbleFormatIsKnown(t *testing.T) {
 // openPebble opens a database with no code of this package between Pebble and the file system.
 func openPebble(t *testing.T, fsys vfs.FS, format pebble.FormatMajorVersion) (*pebble.DB, *checker) {
 	t.Helper()
-	db, err := pebble.Open("db", &pebble.Options{FS: fsys, FormatMajorVersion: format, DisableAutomaticCompactions: true})
+	db, err := pebble.Open("db", &pebble.Options{
+		FS: fsys, FormatMajorVersion: format, DisableAutomaticCompactions: true,
+		Logger: NewGuard(fsys, "db", slog.New(slog.DiscardHandler)).Logger(),
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,48 +81,62 @@ func TestManifestDecodesToTheTablesThatPebbleReports(t *testing.T) {
 	}
 }
 
+// TestLogsAreDecodedAndEncodedAsPebbleDoes uses the first log of a database and a later one, whose headers differ.
 func TestLogsAreDecodedAndEncodedAsPebbleDoes(t *testing.T) {
-	values := [][]byte{[]byte("short"), bytes.Repeat([]byte("several blocks "), blockSize/4), []byte("last")}
 	for _, format := range formatsInUse() {
-		db, c := openPebble(t, vfs.NewMem(), format)
-		for i, value := range values {
-			if err := db.Set(fmt.Append(nil, "key-", i), value, pebble.Sync); err != nil {
-				t.Fatal(err)
-			}
+		for _, first := range []bool{true, false} {
+			t.Run(fmt.Sprintf("format %d, first log %t", format, first), func(t *testing.T) { testLog(t, format, first) })
 		}
-		err := db.Close()
-		names, lerr := c.fs.List(c.dir)
-		at := slices.IndexFunc(names, func(name string) bool { return strings.HasSuffix(name, ".log") })
-		if err != nil || lerr != nil || at < 0 {
-			t.Fatalf("closing the database left %q, %v, %v; want a log", names, err, lerr)
-		}
-		number, _, _ := fileNumber(names[at])
-		s, err := c.scanLog(names[at], number)
-		if err != nil || s.records != len(values) || !s.trailer {
-			t.Fatalf("format %d: scanning the log gave %+v, %v; want %d records and a trailer", format, s, err, len(values))
-		}
-		log, err := c.read(names[at])
-		if err != nil {
-			t.Fatal(err)
-		}
-		if keys := keysAt(log, 0); len(keys) == 0 || string(keys[0]) != "key-0" {
-			t.Errorf("format %d: the first batch decodes to the keys %q, want key-0", format, keys)
-		}
+	}
+}
 
-		rewritten := encodeLog(records(log, uint32(number)), uint32(number))
-		if err := writeFile(c.fs, c.path(names[at]), rewritten); err != nil {
-			t.Fatal(err)
+func testLog(t *testing.T, format pebble.FormatMajorVersion, first bool) {
+	values := [][]byte{[]byte("short"), bytes.Repeat([]byte("several blocks "), blockSize/4), []byte("last")}
+	db, c := openPebble(t, vfs.NewMem(), format)
+	var err error
+	if !first {
+		err = errors.Join(db.Set([]byte("earlier"), nil, nil), db.Flush())
+	}
+	for i, value := range values {
+		err = errors.Join(err, db.Set(fmt.Append(nil, "key-", i), value, pebble.Sync))
+	}
+	err = errors.Join(err, db.Close())
+	names, lerr := c.fs.List(c.dir)
+	logs := slices.DeleteFunc(names, func(name string) bool { return !strings.HasSuffix(name, ".log") })
+	if err != nil || lerr != nil || len(logs) == 0 {
+		t.Fatalf("writing the database left the logs %q, %v, %v; want at least one", logs, err, lerr)
+	}
+	name := slices.Max(logs)
+	number, _, _ := fileNumber(name)
+	s, err := c.scanLog(name, number)
+	if err != nil || s.records != len(values) || !s.trailer {
+		t.Fatalf("scanning the log gave %+v, %v; want %d records and a trailer", s, err, len(values))
+	}
+	log, err := c.read(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if keys := keysAt(log, 0); len(keys) == 0 || string(keys[0]) != "key-0" {
+		t.Errorf("the first batch decodes to the keys %q, want key-0", keys)
+	}
+	for bit := range 8 * 32 { // the header and the beginning of the first batch
+		block := bytes.Clone(log[:blockSize])
+		block[bit/8] ^= 1 << (bit % 8)
+		if !repairChunk(block, uint32(number), s.end) || !bytes.Equal(block, log[:blockSize]) {
+			t.Fatalf("bit %d of the log was flipped, and repairChunk did not restore it", bit)
 		}
-		db, _ = openPebble(t, c.fs, format)
-		for i, want := range values {
-			got, closer, err := db.Get(fmt.Append(nil, "key-", i))
-			if err != nil || !bytes.Equal(got, want) {
-				t.Fatalf("format %d: from the rewritten log Pebble reads key-%d as %.20q, %v; want %.20q", format, i, got, err, want)
-			}
-			_ = closer.Close()
+	}
+
+	if err := writeFile(c.fs, c.path(name), encodeLog(records(log, uint32(number)), uint32(number))); err != nil {
+		t.Fatal(err)
+	}
+	db, _ = openPebble(t, c.fs, format)
+	defer db.Close()
+	for i, want := range values {
+		got, closer, err := db.Get(fmt.Append(nil, "key-", i))
+		if err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("from the rewritten log Pebble reads key-%d as %.20q, %v; want %.20q", i, got, err, want)
 		}
-		if err := db.Close(); err != nil {
-			t.Fatal(err)
-		}
+		_ = closer.Close()
 	}
 }

@@ -122,15 +122,15 @@ func (c *checker) salvage(name string, p []byte, l fileMark, at int64, accept bo
 func records(p []byte, number uint32) (all [][]byte) {
 	var partial []byte
 	within := false
-	for at := 0; at+syncHeader <= len(p); {
+	for at := 0; at+recycleHeader <= len(p); {
 		b := p[at:min(len(p), at/blockSize*blockSize+blockSize)]
-		part, payload := chunkAt(b, number)
+		part, payload, size := chunkAt(b, number)
 		if part == partNone {
 			within = within && len(b) < syncHeader // there may be padding between two parts of a record, but no damage
 			at++
 			continue
 		}
-		at += len(payload) + syncHeader
+		at += size
 		switch {
 		case part == partFull || part == partFirst:
 			partial, within = slices.Clone(payload), true
@@ -148,16 +148,19 @@ func records(p []byte, number uint32) (all [][]byte) {
 }
 
 // chunkAt returns the chunk of a log at the beginning of b. Its part is partNone if the checksum is wrong.
-func chunkAt(b []byte, number uint32) (chunkPart, []byte) {
-	if len(b) < syncHeader || binary.LittleEndian.Uint32(b[7:]) != number {
-		return partNone, nil
+//
+// A log may have either of two headers, whatever the format of the database is. Pebble creates the first log of a new
+// database before it raises the format, so that log has no sync offsets. Neither has a log from encodeLog.
+func chunkAt(b []byte, number uint32) (part chunkPart, payload []byte, size int) {
+	if len(b) < recycleHeader || binary.LittleEndian.Uint32(b[7:]) != number {
+		return partNone, nil, 0
 	}
 	part, header := chunkType(b[6])
-	size := header + int(binary.LittleEndian.Uint16(b[4:]))
-	if header != syncHeader || size > len(b) || chunkChecksum(b[6:size]) != binary.LittleEndian.Uint32(b) {
-		return partNone, nil
+	size = header + int(binary.LittleEndian.Uint16(b[4:]))
+	if header < recycleHeader || size > len(b) || chunkChecksum(b[6:size]) != binary.LittleEndian.Uint32(b) {
+		return partNone, nil, 0
 	}
-	return part, b[header:size]
+	return part, b[header:size], size
 }
 
 // encodeLog encodes records as a closed log, in the format without sync offsets.
@@ -207,7 +210,14 @@ func trailer(number uint32) []byte {
 
 // keysAt returns the keys of the batch in the damaged chunk at an offset, as far as they can be decoded.
 func keysAt(p []byte, at int64) (found [][]byte) {
-	p = p[min(int64(len(p)), at+syncHeader+12):]
+	p = p[min(int64(len(p)), at):]
+	header := syncHeader
+	if len(p) >= recycleHeader {
+		if _, h := chunkType(p[6]); h == recycleHeader {
+			header = h
+		}
+	}
+	p = p[min(len(p), header+12):] // the batch begins with its sequence number and its count
 	for len(p) > 2 {
 		kind := p[0]
 		key, rest := lengthPrefixed(p[1:])
