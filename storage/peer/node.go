@@ -36,14 +36,6 @@ const (
 	ping Method = 2
 	// Join is the only method that a client may call without the secret of the cluster.
 	Join Method = 3
-
-	Status  Method = 6
-	Console Method = 7
-	Display Method = 8
-	Folder  Method = 9
-	Copy    Method = 10
-	Migrate Method = 11
-	Command Method = 13
 )
 
 // Pings says how closely a node watches a member.
