@@ -12,6 +12,7 @@ import (
 
 // Status returns the state of the cluster as this node sees it. It needs no majority.
 func (s *Service) Status(ctx context.Context) (c Status, err error) {
+	c.Version = s.store.Version()
 	if s.store.Alone() {
 		return c, nil
 	}
@@ -22,6 +23,7 @@ func (s *Service) Status(ctx context.Context) (c Status, err error) {
 	if s.node.ComputeOnly() {
 		r, err := s.forward(ctx, command{})
 		r.Status.Problem = cmp.Or(c.Problem, r.Status.Problem)
+		r.Status.Version = max(c.Version, r.Status.Version)
 		return r.Status, err
 	}
 	n.Refresh()

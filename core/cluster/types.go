@@ -1,6 +1,10 @@
 package cluster
 
-import "time"
+import (
+	"time"
+
+	"github.com/aureole-cloud/aureole/storage/kv"
+)
 
 // Invitation asks for a token, and returns it.
 type Invitation struct {
@@ -19,6 +23,9 @@ type Status struct {
 	PendingVotes    int          `json:"pendingVotes"`      // votes that are yet to be given or taken
 	PendingMoves    int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
 	PendingReplicas int64        `json:"pendingCopies"`     // copies of blobs that are missing or misplaced; -1 if not known
+
+	// Version is the cluster version: the lowest that any node runs. It is missing if an older program responds.
+	Version kv.Version `json:"clusterVersion,omitempty"`
 }
 
 // NodeStatus is the state of a server of a cluster.

@@ -239,6 +239,17 @@ func TestUpgrade(t *testing.T) {
 			c := h.client(m)
 			clients.Go(func() { c.run(ctx, round) })
 		}
+		if round == 2 && *previous == "" { // only all[0] still runs the first version
+			if got := all[1].settle().ClusterVersion; got != 1 {
+				t.Errorf("before the last node is upgraded the cluster version is %d, want 1", got)
+			}
+		}
+		if round == 3 {
+			_, err := all[1].ClusterWhen(patience, func(c harness.Cluster) bool { return c.ClusterVersion > 1 })
+			if err != nil {
+				t.Errorf("after all nodes were upgraded the cluster version has not risen: %v", err)
+			}
+		}
 		must(t, all[0].Stop(t.Context()))
 		all[1].fill(7*round, 7*round+7)
 		t.Setenv(binary, version)

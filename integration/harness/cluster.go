@@ -21,6 +21,7 @@ type Cluster struct {
 	}
 	Problem                                              string
 	Tolerates, PendingVotes, PendingMoves, PendingCopies int
+	ClusterVersion                                       int
 }
 
 // Settled reports whether all members answer and nothing is left to move.

@@ -108,7 +108,7 @@ var layers = map[string][]string{
 	"storage/backup":              {"storage/blob", "storage/blobpool", "storage/blobref"},
 	"storage/repair":              {"storage/blob", "storage/blobref", "storage/blobpool", "storage/kv", "storage/ring"},
 	"storage/datadir":             {"storage/blob", "storage/blobpool", "storage/blobref", "storage/cluster", "storage/kv", "storage/kv/local", "storage/pebbledb/mirrorfs", "storage/repair", "storage/ring"},
-	"storage/recovery":            {"storage/backup", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir", "storage/kv/...", "storage/peer", "storage/repair", "storage/ring"},
+	"storage/recovery":            {"storage/backup", "storage/blob", "storage/blobpool/...", "storage/blobref", "storage/cluster", "storage/datadir", "storage/kv/...", "storage/pebbledb", "storage/peer", "storage/repair", "storage/ring"},
 
 	"netfw":            {"netfw/..."},
 	"netfw/nft":        {"netfw/constraint"},

@@ -34,19 +34,22 @@ var ErrNewerVersion = errors.New("this program is too old")
 func (s *Store) Version() kv.Version { return max(kv.FirstVersion, kv.Version(s.version.Load())) }
 
 // LoadVersion reads the version from this node's own state, and returns ErrNewerVersion if this program does not know
-// it. A server calls it before it uses the store. single says that the server neither belongs to a cluster nor is about
-// to join one. Its version is then raised to that of the program, unless the disk is full.
-func (s *Store) LoadVersion(ctx context.Context, single bool) error {
+// that version. It must be called before the store is used.
+func (s *Store) LoadVersion(ctx context.Context) error {
 	r, err := ReadRoster(ctx, s.Store)
 	if err != nil {
 		return err
 	}
 	s.observeVersion(r.Version)
-	if err := s.checkVersion(); err != nil || !single || r.Version == s.program {
-		return err
-	}
-	err = ChangeRoster(ctx, s.Store, func(r *Roster) error { r.Version = s.program; return nil })
-	if errors.Is(err, kv.ErrNoSpace) { // the server must start, so that objects can be deleted
+	return s.checkVersion()
+}
+
+// UseProgramVersion raises the version to that of this program. It is for a server that neither belongs to a cluster
+// nor is about to join one. On a full disk the version stays, because the server must start so that objects can be
+// deleted.
+func (s *Store) UseProgramVersion(ctx context.Context) error {
+	err := ChangeRoster(ctx, s.Store, func(r *Roster) error { r.Version = s.program; return nil })
+	if errors.Is(err, kv.ErrNoSpace) {
 		return nil
 	} else if err != nil {
 		return fmt.Errorf("cluster: record version %d: %w", s.program, err)

@@ -47,6 +47,14 @@ func (c *testCluster) openStore(id string, program kv.Version) *Store {
 	return s
 }
 
+// load does what a server does after it has opened its store.
+func (c *testCluster) load(s *Store, single bool) error {
+	if err := s.LoadVersion(c.t.Context()); err != nil || !single {
+		return err
+	}
+	return s.UseProgramVersion(c.t.Context())
+}
+
 // describe returns the entry of a node in the roster. The node "host" is compute-only.
 func describe(id string) Member {
 	return Member{ID: id, Name: id, Address: id, State: Active, ComputeOnly: id == "host"}
@@ -67,7 +75,7 @@ func (c *testCluster) listen(id string, program kv.Version, single bool) (*Node,
 		})
 	}
 	c.running[id] = n
-	return n, n.store.LoadVersion(c.t.Context(), single)
+	return n, c.load(n.store, single)
 }
 
 // restart starts a node that is in the roster, after stopping it if it runs.
@@ -225,7 +233,7 @@ func TestSingleNodeHasTheVersionOfItsProgram(t *testing.T) {
 		err           error
 	}{{2, 2, nil}, {2, 2, nil}, {3, 3, nil}, {2, 3, ErrNewerVersion}, {3, 3, nil}} {
 		s := c.openStore("a", step.program)
-		if err := s.LoadVersion(t.Context(), true); !errors.Is(err, step.err) || s.Version() != step.want {
+		if err := c.load(s, true); !errors.Is(err, step.err) || s.Version() != step.want {
 			t.Errorf("a program of version %d loaded version %d, %v; want %d, %v", step.program, s.Version(), err, step.want, step.err)
 		}
 		c.check("close the store", s.Close())
@@ -236,7 +244,7 @@ func TestVersionSurvivesRewritesOfTheRoster(t *testing.T) {
 	c := &testCluster{t: t, disk: vfs.NewMem()}
 	s := c.openStore("a", 2)
 	defer s.Close()
-	c.check("load the version", s.LoadVersion(t.Context(), true))
+	c.check("load the version", c.load(s, true))
 	c.check("replace the roster", ChangeRoster(t.Context(), s, func(r *Roster) error {
 		*r = Roster{Members: []Member{describe("a")}}
 		return nil

@@ -12,7 +12,9 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
@@ -96,5 +98,21 @@ func TestOnlyAnEmptyDirectoryBecomesADevice(t *testing.T) {
 	}
 	if n := len(s.devices.Manager.Ring().All()); n != 2 {
 		t.Errorf("the ring has %d devices, want 2", n)
+	}
+}
+
+func TestDirectoryOfANewerClusterVersionIsRefused(t *testing.T) {
+	path := t.TempDir()
+	s := testutil.MustGet(startOn(t, path))(t)
+	if got := s.store.KV.Version(); got != kv.ProgramVersion {
+		t.Errorf("a single server has cluster version %d, want that of its program, %d", got, kv.ProgramVersion)
+	}
+	testutil.Must(t, cluster.ChangeRoster(t.Context(), s.store.KV, func(r *cluster.Roster) error {
+		r.Version = kv.ProgramVersion + 1
+		return nil
+	}))
+	s.close()
+	if _, err := startOn(t, path); !errors.Is(err, cluster.ErrNewerVersion) {
+		t.Errorf("starting on a directory of a newer version returned %v, want ErrNewerVersion", err)
 	}
 }

@@ -61,7 +61,8 @@ type Store struct {
 }
 
 // OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last, or
-// belongs to another server. The caller must call Close.
+// belongs to another server, and cluster.ErrNewerVersion if it needs a newer program.
+// The caller must call Close.
 func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	s := &Store{dir: dir, cfg: cfg}
 	c := cfg.Engine
@@ -77,7 +78,13 @@ func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 		return nil, err
 	}
 	s.KV = cluster.NewStore(state)
-	if err := checkAge(ctx, s.KV, dir); err != nil {
+	if err = s.KV.LoadVersion(ctx); err == nil {
+		err = checkAge(ctx, s.KV, dir)
+	}
+	if err == nil && dir.Membership() == nil {
+		err = s.KV.UseProgramVersion(ctx)
+	}
+	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
 	return s, nil

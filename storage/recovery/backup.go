@@ -110,7 +110,7 @@ func checkFile(ctx context.Context, path string) error {
 // missing returns the names of objects whose bodies are not in the backup. It opens the snapshot's store, which must have
 // been copied before.
 func missing(ctx context.Context, dir string, devices []blobpool.Device, w *backup.Writer, o Options) (names []string, err error) {
-	store, err := openStore(dir, o.Log)
+	store, err := openStore(ctx, dir, o.Log)
 	if err != nil {
 		return nil, fmt.Errorf("the copy of the store does not open: %w", err)
 	}

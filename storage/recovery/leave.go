@@ -30,7 +30,7 @@ func LeaveCluster(ctx context.Context, folder string, log *slog.Logger) (err err
 	if dir.Membership().ComputeOnly {
 		return fmt.Errorf("%s is the folder of a compute-only member, which has no records; recover a member that has the store", folder)
 	}
-	state, err := openStore(dir.Store(), log)
+	state, err := openStore(ctx, dir.Store(), log)
 	if err != nil {
 		return err
 	}
@@ -88,7 +88,7 @@ func replayLog(ctx context.Context, dir *datadir.Dir, state *local.Store, log *s
 	if _, err := os.Stat(aside); errors.Is(err, os.ErrNotExist) {
 		return nil // it was replayed before, or is lost
 	}
-	entries, err := openStore(aside, log)
+	entries, err := openStore(ctx, aside, log)
 	if err != nil {
 		return err
 	}

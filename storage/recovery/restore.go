@@ -105,7 +105,7 @@ func restoreKeys(ctx context.Context, repo *backup.Repository, m *backup.Manifes
 
 // restoreDevices makes a device in each folder, replaces the ring's devices with them, and writes the blobs.
 func restoreDevices(ctx context.Context, repo *backup.Repository, m *backup.Manifest, region, dir string, o *RestoreOptions) (err error) {
-	store, err := openStore(dir, o.Log)
+	store, err := openStore(ctx, dir, o.Log)
 	if err != nil {
 		return fmt.Errorf("the restored store does not open: %w", err)
 	}

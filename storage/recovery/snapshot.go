@@ -246,7 +246,7 @@ func TakeStopped(ctx context.Context, folder string, log *slog.Logger) (s Snapsh
 	if err := os.RemoveAll(dir.Snapshots()); err != nil {
 		return s, nil, err
 	}
-	store, err := openStore(dir.Store(), log)
+	store, err := openStore(ctx, dir.Store(), log)
 	if err != nil {
 		return s, nil, err
 	}
@@ -280,10 +280,17 @@ func TakeStopped(ctx context.Context, folder string, log *slog.Logger) (s Snapsh
 }
 
 // openStore opens a store for a short time, with a small cache.
-func openStore(dir string, log *slog.Logger) (*local.Store, error) {
+func openStore(ctx context.Context, dir string, log *slog.Logger) (*local.Store, error) {
 	c := local.Default(dir)
 	c.Shards = 0 // the store exists and knows the number
 	c.CacheBytes = 32 << 20
 	c.Logger = log
-	return local.Open(c)
+	state, err := local.Open(c)
+	if err != nil {
+		return nil, err
+	}
+	if err := cluster.NewStore(state).LoadVersion(ctx); err != nil {
+		return nil, errors.Join(err, state.Close())
+	}
+	return state, nil
 }

@@ -26,6 +26,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/blob"
+	"github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -130,7 +131,8 @@ func status(err error) int {
 		return ExitForced
 	case errors.Is(err, datadir.ErrInUse):
 		return ExitInUse
-	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, datadir.ErrForeign), errors.Is(err, backup.ErrNewerFormat):
+	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, datadir.ErrForeign), errors.Is(err, backup.ErrNewerFormat),
+		errors.Is(err, cluster.ErrNewerVersion):
 		return ExitSchema
 	case errors.Is(err, errUsage), errors.Is(err, config.ErrInvalid):
 		return ExitUsage

@@ -12,6 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/core/cluster"
+	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
@@ -105,9 +106,19 @@ func (p *program) clusterStatus() *cobra.Command {
 	return c
 }
 
+// printClusterVersion prints the version of a status. A server of the first version reports none.
+func printClusterVersion(w io.Writer, v kv.Version) {
+	fmt.Fprintf(w, "Cluster version: %d", max(v, kv.FirstVersion))
+	if v < kv.ProgramVersion {
+		fmt.Fprintf(w, " (rises to %d when all nodes run this program and are reachable)", kv.ProgramVersion)
+	}
+	fmt.Fprintln(w)
+}
+
 func printCluster(w io.Writer, c cluster.Status) {
 	if len(c.Nodes) == 0 {
 		fmt.Fprintln(w, `This server is alone. "aureole cluster token" lets another machine join.`)
+		printClusterVersion(w, c.Version)
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -128,7 +139,9 @@ func printCluster(w io.Writer, c cluster.Status) {
 	}
 	_ = t.Flush()
 	printHosts(w, c.Hosts)
-	switch fmt.Fprintln(w); {
+	fmt.Fprintln(w)
+	printClusterVersion(w, c.Version)
+	switch {
 	case c.Problem != "":
 		fmt.Fprintf(w, "This member answers no requests: %s\n", c.Problem)
 	case away:
