@@ -40,7 +40,7 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	}
 	var id string
 	err = membership.ChangeRoster(ctx, s.store, func(r *membership.Roster) error {
-		m, before := r.Find(c.Node), membership.Roster{Members: slices.Clone(r.Members)}
+		m, before := r.Find(c.Node), membership.Roster{Nodes: slices.Clone(r.Nodes)}
 		if m == nil {
 			return errs.New(errs.NotFound, "", "there is no member %q; see aureole cluster status", c.Node)
 		}
@@ -50,7 +50,7 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 		id, m.State = m.ID, to
 		p, err = s.planChange(ctx, &before, r, s.ringChange(id, to))
 		if c.Plan {
-			r.Members = before.Members
+			r.Nodes = before.Nodes
 		}
 		return err
 	})
@@ -73,7 +73,7 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 }
 
 // checkChange refuses a change that could lose data or the majority.
-func (s *Service) checkChange(ctx context.Context, m membership.Member, to membership.State, c Change) error {
+func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to membership.State, c Change) error {
 	refuse := func(why string) error { return errs.New(errs.Conflict, "", "member %s %s", m.Name, why) }
 	up := s.node.Peer().Up(m.ID)
 	switch {
@@ -123,13 +123,13 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 		return p, controlstore.Failed("admin.cluster", err)
 	}
 	if s.store.Alone() {
-		before.Members = []membership.Member{{ID: s.node.ID(), Zone: s.node.cfg.Zone, State: membership.Active}}
+		before.Nodes = []membership.NodeInfo{{ID: s.node.ID(), Zone: s.node.cfg.Zone, State: membership.Active}}
 	}
-	if len(before.Storing()) >= membership.MaxMembers {
-		return p, errs.New(errs.Conflict, "", "a cluster has at most %d members that store data", membership.MaxMembers)
+	if len(before.Storing()) >= membership.MaxStoringNodes {
+		return p, errs.New(errs.Conflict, "", "a cluster has at most %d members that store data", membership.MaxStoringNodes)
 	}
 	const id = "new"
-	after := membership.Roster{Members: append(slices.Clone(before.Members), membership.Member{ID: id, Zone: cmp.Or(c.Zone, id), State: membership.Active})}
+	after := membership.Roster{Nodes: append(slices.Clone(before.Nodes), membership.NodeInfo{ID: id, Zone: cmp.Or(c.Zone, id), State: membership.Active})}
 	largest := slices.MaxFunc(s.ring.Ring().All(), func(a, b ring.Device) int { return cmp.Compare(a.Weight, b.Weight) })
 	p, err = s.planChange(ctx, before, &after, func(b *ring.Builder) error {
 		_, err := b.Add(ring.Device{Node: id, Zone: c.Zone, Name: id, Hint: id, Weight: cmp.Or(c.Weight, largest.Weight)})

@@ -68,7 +68,7 @@ func (s *Service) applyRoster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for _, m := range r.Members {
+	for _, m := range r.Nodes {
 		if change := s.ringChange(m.ID, m.State); change != nil && (m.State == membership.Draining || m.State == membership.Removed) {
 			_, cerr := s.ring.Change(ctx, change)
 			err = errors.Join(err, cerr)
@@ -86,7 +86,7 @@ func (s *Service) applyRoster(ctx context.Context) error {
 // or become unreachable, and after a node has failed to repair a replica.
 type replicaMonitor struct {
 	self    string
-	reports func(context.Context, []membership.Member) map[string]report
+	reports func(context.Context, []membership.NodeInfo) map[string]report
 	wake    func()
 
 	round       int

@@ -12,12 +12,12 @@ import (
 
 func TestMonitorStartsAPassWhenReplicasMayBeMissing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		roster := &membership.Roster{Members: []membership.Member{
+		roster := &membership.Roster{Nodes: []membership.NodeInfo{
 			{ID: "a", State: membership.Active}, {ID: "b", State: membership.Active},
 		}}
 		reports, passes := map[string]report{"a": {Started: 1}, "b": {Started: 1}}, 0
 		m := replicaMonitor{self: "a", wake: func() { passes++ }, woken: time.Now()}
-		m.reports = func(_ context.Context, nodes []membership.Member) map[string]report {
+		m.reports = func(_ context.Context, nodes []membership.NodeInfo) map[string]report {
 			if len(nodes) == 0 {
 				return nil
 			}

@@ -77,7 +77,7 @@ func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	case m != nil:
 		n.joined = len(m.Seeds) > 0
 		if err = n.listen(ctx, cmp.Or(cfg.Address, m.Address), ""); err == nil && n.address != m.Address {
-			err = cfg.Dir.SetMembership(&datadir.Membership{Address: n.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly})
+			err = cfg.Dir.SetNodeship(&datadir.Membership{Address: n.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly})
 		}
 	case cfg.Token != "":
 		n.joined, err = true, n.requestAdmission(ctx)
@@ -126,9 +126,9 @@ func (n *Node) listen(ctx context.Context, address, toward string) error {
 	return nil
 }
 
-func (n *Node) self() membership.Member {
+func (n *Node) self() membership.NodeInfo {
 	host, _ := os.Hostname()
-	return membership.Member{
+	return membership.NodeInfo{
 		ID: n.ID(), Name: cmp.Or(n.cfg.Name, host, "member"), Address: n.address, Zone: n.cfg.Zone,
 		Host: n.cfg.Host, State: membership.Active, ComputeOnly: n.computeOnly,
 	}
@@ -304,7 +304,7 @@ func (n *Node) connect() (*membership.Node, error) {
 		Founded: func() error {
 			n.markOriginal()
 			defer n.store.WriteSpares() // the other data directories must not start as a single server
-			return dir.SetMembership(&datadir.Membership{Address: n.address})
+			return dir.SetNodeship(&datadir.Membership{Address: n.address})
 		},
 	})
 	n.peer.Store(p)

@@ -34,7 +34,7 @@ func (s *Service) report() report {
 		r.Failure = "started from an older copy of its folder; it does not vote until it has caught up"
 	}
 	if n := s.node.Peer(); s.node.ComputeOnly() {
-		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.Member) bool { return !n.Up(m.ID) })
+		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.NodeInfo) bool { return !n.Up(m.ID) })
 	}
 	if e := s.store.Engine(); e != nil && e.Leads(kv.Control) && !s.repairer.PassDue() && s.countsCurrent.Load() {
 		r.Ring, r.Pending = c.PassVersion.Load(), c.Misplaced.Load()
@@ -55,7 +55,7 @@ func (s *Service) serveReport(context.Context, *peer.Conn, []byte) ([]byte, erro
 }
 
 // reports returns the reports of this member and of those others that answer, by their ids.
-func (s *Service) reports(ctx context.Context, members []membership.Member) map[string]report {
+func (s *Service) reports(ctx context.Context, members []membership.NodeInfo) map[string]report {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.node.cfg.ElectionTimeout)
 	defer cancel()
 	n := s.node.Peer()

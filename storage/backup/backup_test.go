@@ -46,7 +46,7 @@ func newRig(t *testing.T, devices int) *rig {
 	}
 	r.table = filepath.Join(t.TempDir(), "000001.sst")
 	must(t, os.WriteFile(r.table, random(3<<20), 0o600))
-	f, err := backup.NewFolder(r.target)
+	f, err := backup.NewDirectory(r.target)
 	must(t, err)
 	r.repo = backup.Open(f)
 	return r
@@ -327,7 +327,7 @@ func TestKeys(t *testing.T) {
 func TestForeignDirectory(t *testing.T) {
 	dir := t.TempDir()
 	must(t, os.WriteFile(filepath.Join(dir, "holiday.jpg"), nil, 0o600))
-	if _, err := backup.NewFolder(dir); err == nil || !strings.Contains(err.Error(), "holiday.jpg") {
+	if _, err := backup.NewDirectory(dir); err == nil || !strings.Contains(err.Error(), "holiday.jpg") {
 		t.Errorf("%v", err)
 	}
 }
@@ -336,7 +336,7 @@ func TestForeignDirectory(t *testing.T) {
 func TestNewerFormat(t *testing.T) {
 	r := newRig(t, 1)
 	m := r.backup()
-	f, err := backup.NewFolder(r.target)
+	f, err := backup.NewDirectory(r.target)
 	must(t, err)
 	must(t, backup.PutManifest(t.Context(), f, m.Created.Add(time.Hour), []byte(`{"format": 99, "created": 7}`)))
 	if _, err := r.repo.Find(t.Context(), ""); !errors.Is(err, backup.ErrNewerFormat) {

@@ -13,17 +13,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Folder is a target on a file system:
+// Directory is a target on a file system:
 //
 //	LOCK           locked while a backup or prune runs
 //	tmp/           files that are being written
 //	backups, data  see Repository
-type Folder struct{ dir string }
+type Directory struct{ dir string }
 
-var _ Target = (*Folder)(nil)
+var _ Target = (*Directory)(nil)
 
-// NewFolder makes a target of a folder, which need not exist yet. A folder with other content is refused.
-func NewFolder(dir string) (*Folder, error) {
+// NewDirectory makes a target of a folder, which need not exist yet. A folder with other content is refused.
+func NewDirectory(dir string) (*Directory, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("backup: %w", err)
@@ -35,15 +35,15 @@ func NewFolder(dir string) (*Folder, error) {
 			return nil, fmt.Errorf("backup: %s is no folder of backups: it holds %q; name an empty one", dir, e.Name())
 		}
 	}
-	return &Folder{dir}, nil
+	return &Directory{dir}, nil
 }
 
-func (f *Folder) String() string { return f.dir }
+func (f *Directory) String() string { return f.dir }
 
-func (f *Folder) path(name string) string { return filepath.Join(f.dir, filepath.FromSlash(name)) }
+func (f *Directory) path(name string) string { return filepath.Join(f.dir, filepath.FromSlash(name)) }
 
 // Put implements Target.
-func (f *Folder) Put(_ context.Context, name string, data []byte) (err error) {
+func (f *Directory) Put(_ context.Context, name string, data []byte) (err error) {
 	tmp, path := f.path("tmp"), f.path(name)
 	if err := errors.Join(mkdirSynced(tmp), mkdirSynced(filepath.Dir(path))); err != nil {
 		return err
@@ -94,7 +94,7 @@ func readBack(f *os.File, want []byte) error {
 }
 
 // Get implements Target.
-func (f *Folder) Get(_ context.Context, name string) ([]byte, error) {
+func (f *Directory) Get(_ context.Context, name string) ([]byte, error) {
 	r, err := os.Open(f.path(name))
 	if err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func (f *Folder) Get(_ context.Context, name string) ([]byte, error) {
 }
 
 // List implements Target.
-func (f *Folder) List(ctx context.Context, dir string, fn func(string, int64) error) error {
+func (f *Directory) List(ctx context.Context, dir string, fn func(string, int64) error) error {
 	root := f.path(dir)
 	err := filepath.WalkDir(root, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || e.IsDir() {
@@ -134,7 +134,7 @@ func (f *Folder) List(ctx context.Context, dir string, fn func(string, int64) er
 }
 
 // Delete implements Target.
-func (f *Folder) Delete(_ context.Context, name string) error {
+func (f *Directory) Delete(_ context.Context, name string) error {
 	path := f.path(name)
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -143,7 +143,7 @@ func (f *Folder) Delete(_ context.Context, name string) error {
 }
 
 // Lock implements Target. The kernel drops the lock with the process.
-func (f *Folder) Lock(ctx context.Context) (context.Context, func() error, error) {
+func (f *Directory) Lock(ctx context.Context) (context.Context, func() error, error) {
 	if err := mkdirSynced(f.dir); err != nil {
 		return nil, nil, fmt.Errorf("backup: %w", err)
 	}

@@ -68,10 +68,10 @@ func (p *Pool) Delete(ctx context.Context, refs ...blobref.Ref) error {
 	return &DeleteError{Refs: left, Err: why}
 }
 
-// RemoveCopies deletes replicas on one device that are not needed because other devices have them. Unlike a direct deletion,
+// RemoveReplicas deletes replicas on one device that are not needed because other devices have them. Unlike a direct deletion,
 // it is safe for concurrent readers: a reader may have checked the other devices before they got their replicas. It then
 // searches again.
-func (p *Pool) RemoveCopies(ctx context.Context, id blobref.DeviceID, refs ...blobref.Ref) error {
+func (p *Pool) RemoveReplicas(ctx context.Context, id blobref.DeviceID, refs ...blobref.Ref) error {
 	dev, release, ok := p.Acquire(id)
 	if !ok {
 		return fmt.Errorf("%w: device %d is not attached", ErrUnavailable, id)

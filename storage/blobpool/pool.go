@@ -50,7 +50,7 @@ type Pool struct {
 	log                 *slog.Logger
 	view                atomic.Pointer[view]
 	damage              atomic.Pointer[func(Damage)]
-	moves               atomic.Uint64 // number of calls of RemoveCopies
+	moves               atomic.Uint64 // number of calls of RemoveReplicas
 	chunks, shortChunks sync.Pool
 	fanouts             atomic.Int32 // that are being written
 	closed              atomic.Bool

@@ -20,7 +20,7 @@ func (n *Node) startRemote(seeds []string) {
 	r := remote.Open(remote.Config{Node: n.Node, Shards: n.store.Shards(), Timeout: n.timeout()})
 	r.SetServers(seeds)
 	n.store.remote.Store(r)
-	if last, err := ReadRoster(n.life, n.store.Store); err == nil && len(last.Members) > 0 {
+	if last, err := ReadRoster(n.life, n.store.Store); err == nil && len(last.Nodes) > 0 {
 		n.adopt(last)
 	}
 	n.Handle(methodServers, n.serveServers)
@@ -39,8 +39,8 @@ func (n *Node) Up(id string) bool {
 
 // servers is the part of a roster that a compute-only member needs to read the rest.
 type servers struct {
-	Revision kv.Index `json:"revision"`
-	Members  []Member `json:"members"`
+	Revision kv.Index   `json:"revision"`
+	Nodes    []NodeInfo `json:"members"`
 }
 
 // TellServers tells a compute-only member who has the store. All members that it knows may have been replaced, or have moved.
@@ -60,8 +60,8 @@ func (n *Node) serveServers(_ context.Context, _ *peer.Conn, request []byte) ([]
 	n.refreshing.Lock()
 	defer n.refreshing.Unlock()
 	if told.Revision > n.revision {
-		known := slices.DeleteFunc(slices.Clone(n.Roster().Members), func(m Member) bool { return !m.ComputeOnly && m.State != Removed })
-		n.adopt(&Roster{Members: append(told.Members, known...)})
+		known := slices.DeleteFunc(slices.Clone(n.Roster().Nodes), func(m NodeInfo) bool { return !m.ComputeOnly && m.State != Removed })
+		n.adopt(&Roster{Nodes: append(told.Nodes, known...)})
 	}
 	return nil, nil
 }
@@ -91,7 +91,7 @@ func (n *Node) copyRoster(ctx context.Context) error {
 	n.adopt(latest)
 	n.revision = revision
 	n.refreshing.Unlock()
-	keep := func(r *Roster) error { r.Members, r.Version = latest.Members, latest.Version; return nil }
+	keep := func(r *Roster) error { r.Nodes, r.Version = latest.Nodes, latest.Version; return nil }
 	if err := ChangeRoster(ctx, n.store.Store, keep); err != nil {
 		n.cfg.Logger.Warn("the list of members cannot be stored here", "err", err) // a host must go on with a full disk
 	}
@@ -106,7 +106,7 @@ func (r *Roster) storingIDs() (ids []string) {
 }
 
 // pings returns how closely a member watches the others.
-func (r *Roster) pings(self Member) map[string]peer.Pings {
+func (r *Roster) pings(self NodeInfo) map[string]peer.Pings {
 	by := make(map[string]peer.Pings)
 	for _, m := range r.Current() {
 		if m.ComputeOnly && self.ComputeOnly {

@@ -79,19 +79,19 @@ func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) 
 }
 
 type joinRequest struct {
-	Secret []byte `json:"secret"`
-	Member Member `json:"member"`
-	Region string `json:"region"`
+	Secret []byte   `json:"secret"`
+	Node   NodeInfo `json:"member"`
+	Region string   `json:"region"`
 
 	Version kv.Version `json:"version,omitempty"` // of the program; missing in requests of kv.FirstVersion
 
-	// ComputeOnly stands for Member, so that a version that would give the machine a replica refuses it.
-	ComputeOnly *Member `json:"computeOnly,omitempty"`
+	// ComputeOnly stands for Node, so that a version that would give the machine a replica refuses it.
+	ComputeOnly *NodeInfo `json:"computeOnly,omitempty"`
 }
 
 func (a joinRequest) encode() []byte {
-	if a.Member.ComputeOnly {
-		a.Member, a.ComputeOnly = Member{}, new(a.Member)
+	if a.Node.ComputeOnly {
+		a.Node, a.ComputeOnly = NodeInfo{}, new(a.Node)
 	}
 	request, _ := json.Marshal(a) // cannot fail
 	return request
@@ -105,8 +105,8 @@ type Admission struct {
 }
 
 // Join asks the members of a token to admit this machine, which must be listening at its address.
-func Join(ctx context.Context, t Token, self Member, region string) (a Admission, failure error) {
-	request := joinRequest{Secret: t.secret, Member: self, Region: region, Version: kv.ProgramVersion}.encode()
+func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admission, failure error) {
+	request := joinRequest{Secret: t.secret, Node: self, Region: region, Version: kv.ProgramVersion}.encode()
 	for _, address := range t.Addresses {
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 		response, err := peer.CallJoin(ctx, address, t.Authority, request)
@@ -131,7 +131,7 @@ func (n *Node) announce(ctx context.Context) {
 	if m := r.Find(n.ID()); m == nil || m.Address == n.cfg.Self.Address {
 		return
 	}
-	request := joinRequest{Member: n.cfg.Self}.encode()
+	request := joinRequest{Node: n.cfg.Self}.encode()
 	for _, m := range r.Storing() {
 		if _, err := n.Call(ctx, m.ID, peer.Join, request); err == nil {
 			return
@@ -144,7 +144,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if err := json.Unmarshal(request, &a); err != nil {
 		return nil, err
 	}
-	m := &a.Member
+	m := &a.Node
 	if a.ComputeOnly != nil {
 		*m = *a.ComputeOnly
 	}
@@ -152,7 +152,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 		return nil, errBadName
 	}
 	defer n.Refresh()
-	if c.Member() == m.ID {
+	if c.NodeID() == m.ID {
 		return nil, ChangeRoster(ctx, n.store, func(r *Roster) error { return r.put(*m) })
 	}
 	// Try it on a copy first: a machine that is refused must not turn a single server into a cluster.
@@ -183,10 +183,10 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 
 func (n *Node) admit(r *Roster, a *joinRequest) error {
 	at := slices.IndexFunc(r.Invitations, func(i invitation) bool { return i.Hash == hashOf(a.Secret) && time.Now().Before(i.Expires) })
-	switch have := r.Find(a.Member.ID); {
+	switch have := r.Find(a.Node.ID); {
 	case at < 0:
 		return fmt.Errorf("%w: the token has expired or is not known; make a new one", ErrRefused)
-	case r.Invitations[at].UsedBy != "" && r.Invitations[at].UsedBy != a.Member.ID, have != nil && have.State != Joining:
+	case r.Invitations[at].UsedBy != "" && r.Invitations[at].UsedBy != a.Node.ID, have != nil && have.State != Joining:
 		return fmt.Errorf("%w: the token was used already; make one for each machine", ErrRefused)
 	case a.Region != n.cfg.Region:
 		return fmt.Errorf("%w: the cluster is another region; start with --region %s", ErrRefused, n.cfg.Region)
@@ -194,6 +194,6 @@ func (n *Node) admit(r *Roster, a *joinRequest) error {
 		return fmt.Errorf("%w: the cluster has version %d, and this program only version %d; upgrade the program",
 			ErrRefused, r.Version, max(a.Version, kv.FirstVersion))
 	}
-	r.Invitations[at].UsedBy = a.Member.ID
-	return r.put(a.Member)
+	r.Invitations[at].UsedBy = a.Node.ID
+	return r.put(a.Node)
 }

@@ -22,7 +22,7 @@ import (
 
 // Config configures a Node.
 type Config struct {
-	Self     Member
+	Self     NodeInfo
 	Region   string
 	Secret   []byte            // of the cluster
 	Files    map[string][]byte // further secrets that new members get
@@ -77,7 +77,7 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	n.store.setCoordinator(false)
-	n.SetMembers(seeds, nil)
+	n.SetNodes(seeds, nil)
 	if n.cfg.Self.ComputeOnly {
 		n.startRemote(slices.Sorted(maps.Keys(seeds)))
 	} else if n.log, err = n.cfg.OpenLog(false); err != nil {
@@ -216,7 +216,7 @@ func (n *Node) Refresh() {
 func (n *Node) adopt(r *Roster) {
 	n.store.observeVersion(r.Version)
 	addresses, removed := make(map[string]string), []string(nil)
-	for _, m := range r.Members {
+	for _, m := range r.Nodes {
 		if m.State == Removed {
 			removed = append(removed, m.ID)
 		} else {
@@ -224,9 +224,9 @@ func (n *Node) adopt(r *Roster) {
 		}
 	}
 	n.SetPings(r.pings(n.cfg.Self))
-	n.SetMembers(addresses, removed)
+	n.SetNodes(addresses, removed)
 	if e := n.store.Engine(); e != nil {
-		e.SetMembers(r.roles())
+		e.SetNodes(r.roles())
 	} else {
 		n.store.remote.Load().SetServers(r.storingIDs())
 	}

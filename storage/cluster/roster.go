@@ -21,8 +21,8 @@ const (
 	// versionRow has the version of the cluster, and is also written only together with rosterRow.
 	versionRow = "cluster.version"
 
-	// MaxMembers is the most members with a replica of the store that a cluster may have.
-	MaxMembers = 32
+	// MaxStoringNodes is the most members with a replica of the store that a cluster may have.
+	MaxStoringNodes = 32
 	// MaxComputeOnly is the most members without one.
 	MaxComputeOnly = 200
 )
@@ -41,8 +41,8 @@ const (
 	Removed  State = "removed"
 )
 
-// Member is a server of the cluster.
-type Member struct {
+// NodeInfo is a server of the cluster.
+type NodeInfo struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
 	Address string `json:"address"` // host:port for other members
@@ -56,7 +56,7 @@ type Member struct {
 // Roster is the list of members, in the order in which they have joined; compute-only ones come last. It is in the control
 // shard, and it is the plan that the leaders of all shards work towards.
 type Roster struct {
-	Members     []Member     `json:"members"`
+	Nodes       []NodeInfo   `json:"members"`
 	Invitations []invitation `json:"invitations,omitempty"`
 
 	// Version is the version of the cluster. ChangeRoster ignores an attempt to lower it.
@@ -64,25 +64,25 @@ type Roster struct {
 }
 
 // Current returns the members that were not removed.
-func (r *Roster) Current() []Member {
-	return slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return m.State == Removed })
+func (r *Roster) Current() []NodeInfo {
+	return slices.DeleteFunc(slices.Clone(r.Nodes), func(m NodeInfo) bool { return m.State == Removed })
 }
 
 // Storing returns the current members that have a replica of the store.
-func (r *Roster) Storing() []Member {
-	return slices.DeleteFunc(r.Current(), func(m Member) bool { return m.ComputeOnly })
+func (r *Roster) Storing() []NodeInfo {
+	return slices.DeleteFunc(r.Current(), func(m NodeInfo) bool { return m.ComputeOnly })
 }
 
 // ComputeOnly returns the other current members.
-func (r *Roster) ComputeOnly() []Member {
-	return slices.DeleteFunc(r.Current(), func(m Member) bool { return !m.ComputeOnly })
+func (r *Roster) ComputeOnly() []NodeInfo {
+	return slices.DeleteFunc(r.Current(), func(m NodeInfo) bool { return !m.ComputeOnly })
 }
 
 // Find returns the current member with an id, a name or an address; nil if there is none.
-func (r *Roster) Find(what string) *Member {
-	for i, m := range r.Members {
+func (r *Roster) Find(what string) *NodeInfo {
+	for i, m := range r.Nodes {
 		if m.State != Removed && (m.ID == what || m.Name == what || m.Address == what) {
-			return &r.Members[i]
+			return &r.Nodes[i]
 		}
 	}
 	return nil
@@ -91,8 +91,8 @@ func (r *Roster) Find(what string) *Member {
 // Voters returns the ids of the members that are to vote for a shard.
 func (r *Roster) Voters(s kv.Shard) []string { return replicated.Voters(r.roles(), s) }
 
-func (r *Roster) roles() (all []replicated.Member) {
-	for _, m := range r.Members {
+func (r *Roster) roles() (all []replicated.NodeInfo) {
+	for _, m := range r.Nodes {
 		if m.ComputeOnly {
 			continue
 		}
@@ -104,13 +104,13 @@ func (r *Roster) roles() (all []replicated.Member) {
 			role = replicated.Leaving
 		}
 		host := m.Address[:max(0, strings.LastIndexByte(m.Address, ':'))]
-		all = append(all, replicated.Member{ID: m.ID, Zone: cmp.Or(m.Zone, host), Role: role})
+		all = append(all, replicated.NodeInfo{ID: m.ID, Zone: cmp.Or(m.Zone, host), Role: role})
 	}
 	return all
 }
 
 // put adds a member under a name that is free, or updates what a member says about itself.
-func (r *Roster) put(m Member) error {
+func (r *Roster) put(m NodeInfo) error {
 	if other := r.Find(m.Address); other != nil && other.ID != m.ID {
 		return fmt.Errorf("%w: member %s has the address %s; if that one is lost, remove it first", ErrRefused, other.Name, m.Address)
 	}
@@ -121,16 +121,16 @@ func (r *Roster) put(m Member) error {
 		have.Address, have.Host = m.Address, m.Host
 		return nil
 	}
-	if slices.ContainsFunc(r.Members, func(o Member) bool { return o.ID == m.ID }) {
+	if slices.ContainsFunc(r.Nodes, func(o NodeInfo) bool { return o.ID == m.ID }) {
 		return fmt.Errorf("%w: this member was removed; join again with an empty folder", ErrRefused)
 	}
-	if !m.ComputeOnly && len(r.Storing()) >= MaxMembers || m.ComputeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
-		return fmt.Errorf("%w: a cluster has at most %d members that store data, and %d that are compute-only", ErrRefused, MaxMembers, MaxComputeOnly)
+	if !m.ComputeOnly && len(r.Storing()) >= MaxStoringNodes || m.ComputeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
+		return fmt.Errorf("%w: a cluster has at most %d members that store data, and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxComputeOnly)
 	}
 	for name, n := m.Name, 2; r.Find(m.Name) != nil; n++ {
 		m.Name = fmt.Sprint(name, "-", n)
 	}
-	r.Members = append(r.Members, m)
+	r.Nodes = append(r.Nodes, m)
 	return nil
 }
 
@@ -143,7 +143,7 @@ func ReadRoster(ctx context.Context, store kv.Store) (*Roster, error) {
 // readRoster also returns the revision of the roster.
 func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) {
 	r := &Roster{Version: kv.FirstVersion}
-	var compute []Member
+	var compute []NodeInfo
 	var revision kv.Index
 	v, err := store.View(ctx, kv.Control)
 	if err == nil {
@@ -162,16 +162,16 @@ func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) 
 	if err != nil {
 		return nil, 0, fmt.Errorf("cluster: read the members: %w", err)
 	}
-	r.Members = append(r.Members, compute...)
+	r.Nodes = append(r.Nodes, compute...)
 	return r, revision, nil
 }
 
 // rows returns the values of rosterRow and computeRow.
 func (r *Roster) rows() (roster, compute []byte) {
-	only := func(computeOnly bool) []Member {
-		return slices.DeleteFunc(slices.Clone(r.Members), func(m Member) bool { return m.ComputeOnly != computeOnly })
+	only := func(computeOnly bool) []NodeInfo {
+		return slices.DeleteFunc(slices.Clone(r.Nodes), func(m NodeInfo) bool { return m.ComputeOnly != computeOnly })
 	}
-	roster, _ = json.Marshal(Roster{Members: only(false), Invitations: r.Invitations}) // cannot fail
+	roster, _ = json.Marshal(Roster{Nodes: only(false), Invitations: r.Invitations}) // cannot fail
 	compute, _ = json.Marshal(only(true))
 	return roster, compute
 }

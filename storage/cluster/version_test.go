@@ -56,8 +56,8 @@ func (c *testCluster) load(s *Store, single bool) error {
 }
 
 // describe returns the entry of a node in the roster. The node "host" is compute-only.
-func describe(id string) Member {
-	return Member{ID: id, Name: id, Address: id, State: Active, ComputeOnly: id == "host"}
+func describe(id string) NodeInfo {
+	return NodeInfo{ID: id, Name: id, Address: id, State: Active, ComputeOnly: id == "host"}
 }
 
 // listen opens a node as a program of some version.
@@ -246,7 +246,7 @@ func TestVersionSurvivesRewritesOfTheRoster(t *testing.T) {
 	defer s.Close()
 	c.check("load the version", c.load(s, true))
 	c.check("replace the roster", ChangeRoster(t.Context(), s, func(r *Roster) error {
-		*r = Roster{Members: []Member{describe("a")}}
+		*r = Roster{Nodes: []NodeInfo{describe("a")}}
 		return nil
 	}))
 	if r, err := ReadRoster(t.Context(), s); err != nil || r.Version != 2 {

@@ -28,8 +28,8 @@ type Membership struct {
 // Membership returns nil unless the server is a member of a cluster.
 func (d *Dir) Membership() *Membership { return d.manifest.Member }
 
-// SetMembership records that the server is a member, or with nil that it is alone again.
-func (d *Dir) SetMembership(m *Membership) error {
+// SetNodeship records that the server is a member, or with nil that it is alone again.
+func (d *Dir) SetNodeship(m *Membership) error {
 	d.manifest.Member, d.manifest.Starts, d.manifest.Schema = m, 0, current().schema
 	if m != nil {
 		d.manifest.Schema = memberSchema
@@ -75,7 +75,7 @@ func (d *Dir) Join(m *Membership, nodeKey []byte, files map[string][]byte) error
 	if err := writeKept(filepath.Join(d.path, "node.key"), []byte(hex.EncodeToString(nodeKey)+"\n"), 0o600); err != nil {
 		return err
 	}
-	return d.SetMembership(m)
+	return d.SetNodeship(m)
 }
 
 // ReadNodeKey returns the key of a folder that may be in use.

@@ -130,13 +130,13 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 	switch {
 	case s.dir.Membership() != nil: // the other members have the copies
 		copies = 1
-	case copies != 0 || len(s.cfg.DataDirs) < mirrorfs.Copies || len(s.dir.Spares()) > 0:
+	case copies != 0 || len(s.cfg.DataDirs) < mirrorfs.Replicas || len(s.dir.Spares()) > 0:
 	case !s.dir.Started():
-		copies = mirrorfs.Copies
+		copies = mirrorfs.Replicas
 	default:
 		s.cfg.Logger.Warn("the store is only in the first data folder; --store-copies 3 keeps it on three, and --store-copies 1 ends this warning")
 	}
-	if len(s.dir.Spares()) == 0 && copies != mirrorfs.Copies {
+	if len(s.dir.Spares()) == 0 && copies != mirrorfs.Replicas {
 		return nil
 	}
 	folders, err := s.replicaDirs()
@@ -160,7 +160,7 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 		}
 		return s.dir.SetSpares(nil)
 	}
-	if len(s.dir.Spares()) == 0 && len(folders) < mirrorfs.Copies {
+	if len(s.dir.Spares()) == 0 && len(folders) < mirrorfs.Replicas {
 		return errors.New("store-copies: three copies need three --data folders")
 	}
 	if err := s.dir.SetSpares(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.dir.Spares(), folders))))); err != nil {
@@ -171,7 +171,7 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 	} else if err != nil {
 		return err
 	}
-	c.FS, c.OpenFiles, s.spares = s.mirror, max(80, c.OpenFiles/mirrorfs.Copies), folders[1:]
+	c.FS, c.OpenFiles, s.spares = s.mirror, max(80, c.OpenFiles/mirrorfs.Replicas), folders[1:]
 	return nil
 }
 
@@ -203,13 +203,13 @@ func (s *Store) replicaDirs() ([]string, error) {
 	}
 	epoch := func(path string) uint64 { return mirrorfs.Epoch(StoreDir(path)) }
 	for _, path := range s.dir.OtherSpares() { // like devices, they need not be named again
-		if len(s.cfg.DataDirs) < mirrorfs.Copies && !slices.Contains(folders, path) && epoch(path) > 0 {
+		if len(s.cfg.DataDirs) < mirrorfs.Replicas && !slices.Contains(folders, path) && epoch(path) > 0 {
 			folders = append(folders, path)
 		}
 	}
 	slices.SortStableFunc(folders[1:], func(a, b string) int { return cmp.Compare(epoch(b), epoch(a)) }) // a replaced disk may be back
 	folders = append(folders, fresh...)
-	return folders[:min(len(folders), mirrorfs.Copies)], nil
+	return folders[:min(len(folders), mirrorfs.Replicas)], nil
 }
 
 // WriteSpares enables the other folders with a copy of the store to take the place of the first.

@@ -20,10 +20,10 @@ type Loss struct {
 
 // Report is the result of Repair.
 type Report struct {
-	Mended  []string // files that were repaired, and how
-	Lost    []Loss
-	Damaged []*DamageError // tables that are missing or truncated
-	Version *Version       // nil if the manifest could not be decoded
+	Repaired []string // files that were repaired, and how
+	Lost     []Loss
+	Damaged  []*DamageError // tables that are missing or truncated
+	Version  *Version       // nil if the manifest could not be decoded
 }
 
 // Repair repairs what can be repaired without loss: markers, the manifest, and single flipped bits in logs. If a log has lost
@@ -76,7 +76,7 @@ func (c *checker) repairLog(l fileMark, accept bool, r *Report) error {
 			return c.salvage(name, p, l, s.end, accept, r)
 		}
 	}
-	r.Mended = append(r.Mended, fmt.Sprintf("%s: %d flipped bits, found by its checksums", c.path(name), bits))
+	r.Repaired = append(r.Repaired, fmt.Sprintf("%s: %d flipped bits, found by its checksums", c.path(name), bits))
 	return c.replace(name, p)
 }
 

@@ -38,7 +38,7 @@ type Conn struct {
 	header   [headerLen]byte
 	ctx      context.Context
 	unbind   func() bool
-	response *frameBuffer // see AnswerBuffer
+	response *frameBuffer // see ResponseBuffer
 
 	idleSince time.Time // guarded by link.mu
 }
@@ -96,8 +96,8 @@ func newConn(raw net.Conn, buffers *sync.Pool, side func(net.Conn, *tls.Config) 
 	return c
 }
 
-// Member returns the id of the other end; "" if it is no member.
-func (c *Conn) Member() string { return c.nodeID }
+// NodeID returns the id of the other end; "" if it is no member.
+func (c *Conn) NodeID() string { return c.nodeID }
 
 func (c *Conn) bind(ctx context.Context) {
 	c.ctx, c.unbind = ctx, context.AfterFunc(ctx, func() { _ = c.raw.Close() })
@@ -123,8 +123,8 @@ func (c *Conn) buffer() *frameBuffer {
 	return &frameBuffer{sealed: []byte{}}
 }
 
-// AnswerBuffer returns empty memory for a handler's answer of up to n bytes. It is reused when the answer has been sent.
-func (c *Conn) AnswerBuffer(n int) Message {
+// ResponseBuffer returns empty memory for a handler's answer of up to n bytes. It is reused when the answer has been sent.
+func (c *Conn) ResponseBuffer(n int) Message {
 	if c.response == nil {
 		c.response = c.buffer()
 	}

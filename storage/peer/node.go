@@ -10,7 +10,7 @@
 //
 // # Dependencies
 //
-// The package does not know what calls mean, or who the members are until [Node.SetMembers] says so.
+// The package does not know what calls mean, or who the members are until [Node.SetNodes] says so.
 package peer
 
 import (
@@ -141,8 +141,8 @@ func (n *Node) Removed() bool { return n.selfRemoved.Load() }
 // Handle sets the handler of a method.
 func (n *Node) Handle(m Method, h Handler) { n.handlers[m].Store(&h) }
 
-// SetMembers sets the addresses of the members by their ids, and the ids whose calls are refused.
-func (n *Node) SetMembers(addresses map[string]string, removed []string) {
+// SetNodes sets the addresses of the members by their ids, and the ids whose calls are refused.
+func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 	n.removed.Store(&removed)
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -159,7 +159,7 @@ func (n *Node) SetMembers(addresses map[string]string, removed []string) {
 	}
 }
 
-// SetPings says which members are not pinged often. It must come before SetMembers adds them, and keeps the map.
+// SetPings says which members are not pinged often. It must come before SetNodes adds them, and keeps the map.
 func (n *Node) SetPings(by map[string]Pings) { n.pings.Store(&by) }
 
 func (n *Node) link(id string) *link {

@@ -34,7 +34,7 @@ func start(t *testing.T, id, secret string) (*peer.Node, string) {
 	t.Cleanup(n.Close)
 	for _, m := range []peer.Method{echo, peer.Join} {
 		n.Handle(m, func(_ context.Context, c *peer.Conn, request []byte) ([]byte, error) {
-			return append([]byte(c.Member()), request...), nil
+			return append([]byte(c.NodeID()), request...), nil
 		})
 	}
 	return n, l.Addr().String()
@@ -44,7 +44,7 @@ func TestCallsReachOnlyTheNodeThatTheyName(t *testing.T) {
 	a, _ := start(t, "a", "ours")
 	b, atB := start(t, "b", "ours")
 	_, atX := start(t, "x", "theirs")
-	a.SetMembers(map[string]string{"b": atB, "c": atB, "x": atX}, nil)
+	a.SetNodes(map[string]string{"b": atB, "c": atB, "x": atX}, nil)
 	for _, size := range []int{0, 16 << 10, 1 << 20} {
 		request := bytes.Repeat([]byte{7}, size)
 		if got, err := a.Call(t.Context(), "b", echo, request); err != nil || string(got) != "a"+string(request) {
@@ -56,7 +56,7 @@ func TestCallsReachOnlyTheNodeThatTheyName(t *testing.T) {
 			t.Errorf("call of %s: %v, want ErrUnreachable", id, err)
 		}
 	}
-	b.SetMembers(nil, []string{"a"})
+	b.SetNodes(nil, []string{"a"})
 	if _, err := a.Call(t.Context(), "b", echo, nil); err == nil {
 		t.Error("a removed member is answered")
 	}
@@ -106,7 +106,7 @@ func TestCallersAtOneMomentShareConnections(t *testing.T) {
 			}
 			return nil, nil
 		})
-		a.SetMembers(map[string]string{"b": "b"}, nil)
+		a.SetNodes(map[string]string{"b": "b"}, nil)
 		var all sync.WaitGroup
 		for range 100 {
 			all.Go(func() {
@@ -132,7 +132,7 @@ func TestCallersWithLessTimeThanAHandshakeGetThrough(t *testing.T) {
 		defer a.Close()
 		defer b.Close()
 		b.Handle(echo, func(context.Context, *peer.Conn, []byte) ([]byte, error) { return nil, nil })
-		a.SetMembers(map[string]string{"b": "b"}, nil)
+		a.SetNodes(map[string]string{"b": "b"}, nil)
 		time.Sleep(time.Second)
 		busy, err := a.Open(t.Context(), "b", echo, nil) // takes the connection of the pings
 		if err != nil {
@@ -170,7 +170,7 @@ func TestUnusedConnectionsAreClosed(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 			return nil, nil
 		})
-		a.SetMembers(map[string]string{"b": "b"}, nil)
+		a.SetNodes(map[string]string{"b": "b"}, nil)
 		// Pings keep one connection in use.
 		for _, step := range []struct {
 			pause       time.Duration

@@ -61,19 +61,19 @@ func LeaveCluster(ctx context.Context, folder string, log *slog.Logger) (err err
 	if err := removeOthers(ctx, state, dir.ID()); err != nil {
 		return err
 	}
-	return dir.SetMembership(nil)
+	return dir.SetNodeship(nil)
 }
 
 // removeOthers leaves all members but one in the roster as removed. So they are refused if that one founds a cluster again.
 func removeOthers(ctx context.Context, state *local.Store, self string) error {
-	if r, err := cluster.ReadRoster(ctx, state); err != nil || len(r.Members) == 0 {
+	if r, err := cluster.ReadRoster(ctx, state); err != nil || len(r.Nodes) == 0 {
 		return err
 	}
 	return cluster.ChangeRoster(ctx, state, func(r *cluster.Roster) error {
 		r.Invitations = nil
-		for i, m := range r.Members {
-			if r.Members[i].State = cluster.Removed; m.ID == self {
-				r.Members[i].State = cluster.Active
+		for i, m := range r.Nodes {
+			if r.Nodes[i].State = cluster.Removed; m.ID == self {
+				r.Nodes[i].State = cluster.Active
 			}
 		}
 		return nil

@@ -204,7 +204,7 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 			}
 		}
 		addresses[d.Member] = d.Address
-		node.SetMembers(addresses, nil)
+		node.SetNodes(addresses, nil)
 		devices = append(devices, remote.OpenSnapshot(node, d.Member, blobref.DeviceID(d.ID), d.Number))
 	}
 	return devices, closeAll, nil

@@ -45,7 +45,7 @@ func OpenTarget(place string, a Access) (backup.Target, error) {
 		if strings.Contains(place, "://") || place == "" {
 			return nil, fmt.Errorf("%q: %w", place, ErrLocation)
 		}
-		return backup.NewFolder(place)
+		return backup.NewDirectory(place)
 	}
 	name, prefix, _ := strings.Cut(strings.TrimPrefix(place, "s3://"), "/")
 	if name == "" {

@@ -7,7 +7,7 @@ type Counters struct {
 	ReplicatePasses  atomic.Int64
 	ReplicatedBlobs  atomic.Int64 // replicas created
 	ReplicatedBytes  atomic.Int64
-	RemovedCopies    atomic.Int64  // replicas deleted because all primaries have theirs
+	RemovedReplicas  atomic.Int64  // replicas deleted because all primaries have theirs
 	ReplicateFailed  atomic.Int64  // replicas that could not be created
 	Misplaced        atomic.Int64  // replicas that were missing or on a wrong device at the end of the last pass
 	PassVersion      atomic.Uint64 // version of the ring at the start of the last pass; Misplaced does not apply to a newer one

@@ -250,10 +250,10 @@ func (r *Repairer) fill(ctx context.Context, h holders, primaries, unreadable []
 }
 
 func (r *Repairer) remove(ctx context.Context, id blobref.DeviceID, refs []blobref.Ref) error {
-	if err := r.pool.RemoveCopies(ctx, id, refs...); err != nil {
+	if err := r.pool.RemoveReplicas(ctx, id, refs...); err != nil {
 		return err
 	}
-	r.counters.RemovedCopies.Add(int64(len(refs)))
+	r.counters.RemovedReplicas.Add(int64(len(refs)))
 	return nil
 }
 

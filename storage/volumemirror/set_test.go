@@ -55,7 +55,7 @@ func newPair(t *testing.T) *pair {
 	p.node, err = network.Node("a", time.Minute)
 	check(t, err)
 	t.Cleanup(p.node.Close)
-	p.node.SetMembers(map[string]string{"b": "b"}, nil)
+	p.node.SetNodes(map[string]string{"b": "b"}, nil)
 	p.restart()
 	t.Cleanup(func() { p.Close() })
 	check(t, p.Put(t.Context(), "v.0", []byte("first")))

@@ -117,7 +117,7 @@ func repairStore(w io.Writer, log *slog.Logger, dir *datadir.Dir, accept bool) e
 }
 
 func printRepair(w io.Writer, r *local.RepairReport, names *object.RowNames) {
-	for _, m := range r.Mended {
+	for _, m := range r.Repaired {
 		fmt.Fprintln(w, "repaired:", m)
 	}
 	for _, l := range r.Logs {

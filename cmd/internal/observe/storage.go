@@ -145,7 +145,7 @@ func repairFigures() []repairFigure {
 		{gauge("repair_lost_copies", "Damaged copies without a good one that the last full scrub met."), func(c *repair.Counters) int64 { return c.Lost.Load() }},
 		c("replicated_blobs", "Copies made.", func(c *repair.Counters) int64 { return c.ReplicatedBlobs.Load() }),
 		c("replicated_bytes", "Bytes of copies made.", func(c *repair.Counters) int64 { return c.ReplicatedBytes.Load() }),
-		c("removed_copies", "Copies given up because all their places have one.", func(c *repair.Counters) int64 { return c.RemovedCopies.Load() }),
+		c("removed_copies", "Copies given up because all their places have one.", func(c *repair.Counters) int64 { return c.RemovedReplicas.Load() }),
 		c("replicate_failed", "Copies that could not be made.", func(c *repair.Counters) int64 { return c.ReplicateFailed.Load() }),
 		c("scrubbed_blobs", "Copies verified.", func(c *repair.Counters) int64 { return c.AuditedBlobs.Load() }),
 		c("scrubbed_bytes", "Bytes verified.", func(c *repair.Counters) int64 { return c.AuditedBytes.Load() }),

@@ -156,8 +156,8 @@ func (st *Store) serveSource(ctx context.Context, cancel func(), c *peer.Conn, r
 	switch {
 	case err != nil, unknown != nil:
 		return errors.Join(err, unknown)
-	case i == nil || i.Host != c.Member() || uint64(i.MoveNumber) != number:
-		return fmt.Errorf("agent: %s is not expected from %s", id, c.Member())
+	case i == nil || i.Host != c.NodeID() || uint64(i.MoveNumber) != number:
+		return fmt.Errorf("agent: %s is not expected from %s", id, c.NodeID())
 	case mine != theirs && (i.State == records.Running || i.Hibernated):
 		return errors.New("the processors of the two hosts differ")
 	}

@@ -137,7 +137,7 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 	}
 	var fetch sync.WaitGroup
 	defer fetch.Wait()
-	if _, err := st.expectedMirror(ctx, c.Member(), account, id, epoch); err != nil { // so that a late call ends no other
+	if _, err := st.expectedMirror(ctx, c.NodeID(), account, id, epoch); err != nil { // so that a late call ends no other
 		return err
 	}
 	release, err := st.roles.Acquire(ctx, cancel, id)
@@ -145,7 +145,7 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 		return err
 	}
 	defer release()
-	v, err := st.expectedMirror(ctx, c.Member(), account, id, epoch)
+	v, err := st.expectedMirror(ctx, c.NodeID(), account, id, epoch)
 	if err != nil {
 		return err
 	}

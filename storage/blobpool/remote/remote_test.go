@@ -27,7 +27,7 @@ func connect(t *testing.T, local blobpool.Device) (blobpool.Device, *peer.Node) 
 	var net peertest.Network
 	near, far := must(net.Node("near", time.Minute)), must(net.Node("far", time.Minute))
 	remote.Serve(far, func(blobref.DeviceID) (blobpool.Device, func(), bool) { return local, func() {}, true })
-	near.SetMembers(map[string]string{"far": "far"}, nil)
+	near.SetNodes(map[string]string{"far": "far"}, nil)
 	d := remote.Open(near, "far", local.ID())
 	t.Cleanup(func() { _ = d.Close(); near.Close(); far.Close() })
 	return d, far

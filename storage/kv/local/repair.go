@@ -32,12 +32,12 @@ type LostRange struct {
 
 // RepairReport is the result of Repair.
 type RepairReport struct {
-	Mended  []string                // files that were repaired without loss
-	Logs    []pebbledb.Loss         // commits that the logs have lost
-	Damaged []*pebbledb.DamageError // damaged tables
-	Lost    []LostRange             // ranges of keys that these tables have lost
-	Rows    int                     // number of rows that can be read
-	Kept    string                  // folder of the damaged store, if it was replaced
+	Repaired []string                // files that were repaired without loss
+	Logs     []pebbledb.Loss         // commits that the logs have lost
+	Damaged  []*pebbledb.DamageError // damaged tables
+	Lost     []LostRange             // ranges of keys that these tables have lost
+	Rows     int                     // number of rows that can be read
+	Kept     string                  // folder of the damaged store, if it was replaced
 }
 
 // Lossy reports whether data is lost.
@@ -88,7 +88,7 @@ func (st *Store) repair(o RepairOptions) (*RepairReport, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &RepairReport{Mended: repaired.Mended, Logs: repaired.Lost, Damaged: repaired.Damaged}
+	r := &RepairReport{Repaired: repaired.Repaired, Logs: repaired.Lost, Damaged: repaired.Damaged}
 	if len(r.Logs) > 0 && !o.Accept {
 		return r, nil // Pebble would stop reading at the damage
 	}

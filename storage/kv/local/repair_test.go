@@ -39,7 +39,7 @@ func TestRepair(t *testing.T) {
 					t.Fatal(err)
 				}
 				if log && what == "flip" {
-					if r, err := local.Repair(testConfig(clone), local.RepairOptions{}); err != nil || r.Lossy() || len(r.Mended) != 1 {
+					if r, err := local.Repair(testConfig(clone), local.RepairOptions{}); err != nil || r.Lossy() || len(r.Repaired) != 1 {
 						t.Fatalf("report %+v, %v", r, err)
 					}
 					if err := readBack(clone, rows); err != nil {

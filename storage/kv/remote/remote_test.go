@@ -53,7 +53,7 @@ func (c *cluster) node(id string, timeout time.Duration, others []string) (*peer
 	for _, id := range others {
 		addresses[id] = id
 	}
-	n.SetMembers(addresses, nil)
+	n.SetNodes(addresses, nil)
 	c.closers = append(c.closers, func() error { n.Close(); return nil })
 	return n, nil
 }
@@ -80,11 +80,11 @@ func (c *cluster) serve(fsys vfs.FS, id string, ids []string, cfg replicated.Con
 		return err
 	}
 	c.servers[id], c.closers = st, append(c.closers, st.Close)
-	var nodes []replicated.Member
+	var nodes []replicated.NodeInfo
 	for _, id := range ids {
-		nodes = append(nodes, replicated.Member{ID: id})
+		nodes = append(nodes, replicated.NodeInfo{ID: id})
 	}
-	st.SetMembers(nodes)
+	st.SetNodes(nodes)
 	remote.Serve(cfg.Node, st, cfg.Timeout/6)
 	return nil
 }

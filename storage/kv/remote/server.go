@@ -115,7 +115,7 @@ func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.
 	if pack {
 		size /= 4
 	}
-	m = append(c.AnswerBuffer(len(m)+size), m...)
+	m = append(c.ResponseBuffer(len(m)+size), m...)
 	for _, e := range events {
 		if pack {
 			m = sv.packer.append(m, s, e)

@@ -228,9 +228,9 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 			t.Errorf("the shards are %+v, want one leader on each member", c.testNode("a").Status())
 		}
 	})
-	var nodes []replicated.Member
+	var nodes []replicated.NodeInfo
 	for _, id := range []string{"x1", "x2", "x3", "y1", "y2", "z1"} {
-		nodes = append(nodes, replicated.Member{ID: id, Zone: id[:1]})
+		nodes = append(nodes, replicated.NodeInfo{ID: id, Zone: id[:1]})
 	}
 	for s := range kv.Shard(16) {
 		voters := replicated.Voters(nodes, s)
@@ -353,7 +353,7 @@ func TestLeadershipIsTransferredToANodeWhoseEntriesHang(t *testing.T) {
 			c.net.Cut(func(from, to string) bool { return from == "a" && to == "b" && holding.Load() })
 			c.must(put(c.testNode("a"), 0, "k", 1))
 			holding.Store(false)
-			c.testNode("a").SetMembers([]replicated.Member{{ID: "b"}, {ID: "a"}, {ID: "c"}})
+			c.testNode("a").SetNodes([]replicated.NodeInfo{{ID: "b"}, {ID: "a"}, {ID: "c"}})
 			time.Sleep(8 * time.Second)
 			c.net.Cut(func(from, to string) bool { return from == "a" || to == "a" })
 			c.testNode("a").introduce(c.nodes)

@@ -23,15 +23,15 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	}
 	switch op {
 	case opAppend:
-		return g.serveAppend(c.Member(), d)
+		return g.serveAppend(c.NodeID(), d)
 	case opHeartbeats:
-		return st.serveHeartbeats(c.Member(), d)
+		return st.serveHeartbeats(c.NodeID(), d)
 	case opVote:
 		return g.serveJSON(d, new(raft.RequestVoteRequest))
 	case opPreVote:
 		return g.serveJSON(d, new(raft.RequestPreVoteRequest))
 	case opTimeoutNow:
-		if c.Member() != g.leader() { // the message has no term, and may be late
+		if c.NodeID() != g.leader() { // the message has no term, and may be late
 			return nil, errNotLeader
 		}
 		return g.serveJSON(d, new(raft.TimeoutNowRequest))
@@ -40,14 +40,14 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	case opPropose:
 		return g.servePropose(ctx, d)
 	case opRead:
-		return g.serveRead(ctx, c.Member(), d), nil
+		return g.serveRead(ctx, c.NodeID(), d), nil
 	case opDigest:
 		return g.serveDigest(ctx, proposalID{d.Uint(), d.Uint()})
 	case opRevoke:
 		g.reading.revoked.Add(1)
 		return nil, nil
 	case opProgress:
-		return g.serveProgress(c.Member(), d)
+		return g.serveProgress(c.NodeID(), d)
 	case opPause:
 		g.pause(time.Duration(d.Uint()))
 		return nil, d.Err

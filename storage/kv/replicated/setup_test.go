@@ -70,19 +70,19 @@ func (m *testNode) stop() error {
 	return errors.Join(m.cfg.Log.Close(), m.cfg.State.Close())
 }
 
-func (m *testNode) introduce(nodes []replicated.Member) {
+func (m *testNode) introduce(nodes []replicated.NodeInfo) {
 	addresses := map[string]string{}
 	for _, o := range nodes {
 		if o.Role != replicated.Leaving {
 			addresses[o.ID] = o.ID
 		}
 	}
-	m.cfg.Node.SetMembers(addresses, nil)
-	m.SetMembers(slices.Clone(nodes))
+	m.cfg.Node.SetNodes(addresses, nil)
+	m.SetNodes(slices.Clone(nodes))
 }
 
 // converged reports whether all shards have the voters that they should, and can be read.
-func (m *testNode) converged(nodes []replicated.Member) bool {
+func (m *testNode) converged(nodes []replicated.NodeInfo) bool {
 	for s, status := range m.Status() {
 		want := replicated.Voters(nodes, kv.Shard(s))
 		slices.Sort(want)
@@ -111,7 +111,7 @@ type cluster struct {
 	net    peertest.Network
 	rng    *rand.Rand
 	disks  map[string]*vfs.MemFS
-	nodes  []replicated.Member
+	nodes  []replicated.NodeInfo
 	copied bool         // members that start are told that their disks are copies
 	lag    atomic.Int64 // nanoseconds that most messages take longer
 
@@ -169,14 +169,14 @@ func (c *cluster) join(ids ...string) {
 		if c.disks[id] == nil {
 			c.disks[id] = vfs.NewCrashableMem()
 		}
-		c.nodes = append(c.nodes, replicated.Member{ID: id})
+		c.nodes = append(c.nodes, replicated.NodeInfo{ID: id})
 		c.must(c.start(id))
 		c.setRole(id, replicated.Eligible)
 	}
 }
 
 func (c *cluster) setRole(id string, r replicated.Role) {
-	c.nodes[slices.IndexFunc(c.nodes, func(m replicated.Member) bool { return m.ID == id })].Role = r
+	c.nodes[slices.IndexFunc(c.nodes, func(m replicated.NodeInfo) bool { return m.ID == id })].Role = r
 	for _, id := range c.ids() {
 		c.testNode(id).introduce(c.nodes)
 	}

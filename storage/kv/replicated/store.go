@@ -18,7 +18,7 @@
 //
 // # Dependencies
 //
-// The package does not know how members are admitted. [Store.SetMembers] says who they are.
+// The package does not know how members are admitted. [Store.SetNodes] says who they are.
 package replicated
 
 import (
@@ -66,7 +66,7 @@ type Store struct {
 	cfg    Config
 	id     string
 	groups []*group
-	nodes  atomic.Pointer[[]Member]
+	nodes  atomic.Pointer[[]NodeInfo]
 
 	opened     chan struct{} // closed when groups is complete
 	recalling  sync.Mutex
@@ -91,7 +91,7 @@ func Open(cfg Config) (*Store, error) {
 	}
 	st := &Store{cfg: cfg, id: cfg.Node.ID(), opened: make(chan struct{})}
 	st.heartbeats.next, st.heartbeats.last = make(map[string]*heartbeatBatch), make(map[string]*heartbeatBatch)
-	st.nodes.Store(new([]Member))
+	st.nodes.Store(new([]NodeInfo))
 	st.batches.New = func() any { return new(kv.Batch) }
 	st.life, st.end = context.WithCancelCause(context.Background())
 	for s := range kv.Shard(cfg.State.Shards()) {

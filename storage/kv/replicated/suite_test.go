@@ -36,7 +36,7 @@ func (c *three) Close() error {
 }
 
 func openThree(fsys vfs.FS) (kv.Store, error) {
-	c, net, nodes := new(three), new(peertest.Network), []replicated.Member{{ID: "a"}, {ID: "b"}, {ID: "c"}}
+	c, net, nodes := new(three), new(peertest.Network), []replicated.NodeInfo{{ID: "a"}, {ID: "b"}, {ID: "c"}}
 	for _, o := range nodes {
 		m := &testNode{cfg: replicated.Config{Election: time.Second, Timeout: 5 * time.Minute, Kept: 1 << 20}}
 		if err := m.start(net, fsys, o.ID, kvtest.Shards); err != nil {

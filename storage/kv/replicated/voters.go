@@ -22,21 +22,21 @@ const (
 	Leaving              // is to be removed from all groups
 )
 
-// Member is a member as the store sees it.
-type Member struct {
+// NodeInfo is a member as the store sees it.
+type NodeInfo struct {
 	ID   string
 	Zone string // members that may fail together have the same
 	Role Role
 }
 
-// SetMembers says who the members are, in the same order on all of them. The leader of each shard moves its group towards
+// SetNodes says who the members are, in the same order on all of them. The leader of each shard moves its group towards
 // that, one step at a time; any later leader can go on. A member that is not named is left as it is.
-func (st *Store) SetMembers(nodes []Member) { st.nodes.Store(&nodes) }
+func (st *Store) SetNodes(nodes []NodeInfo) { st.nodes.Store(&nodes) }
 
 // Voters returns the members that are to vote for a shard: three, or five for the control shard if there are five, in as
 // many zones as possible. The first is to lead.
-func Voters(nodes []Member, s kv.Shard) []string {
-	left := slices.DeleteFunc(slices.Clone(nodes), func(m Member) bool { return m.Role != Eligible })
+func Voters(nodes []NodeInfo, s kv.Shard) []string {
+	left := slices.DeleteFunc(slices.Clone(nodes), func(m NodeInfo) bool { return m.Role != Eligible })
 	if len(left) == 0 {
 		return nil
 	}
@@ -48,8 +48,8 @@ func Voters(nodes []Member, s kv.Shard) []string {
 	left = slices.Concat(left[first:], left[:first])
 	var ids []string
 	for used := map[string]int{}; len(ids) < want; {
-		best := slices.MinFunc(left, func(a, b Member) int { return used[a.Zone] - used[b.Zone] })
-		left = slices.DeleteFunc(left, func(m Member) bool { return m == best })
+		best := slices.MinFunc(left, func(a, b NodeInfo) int { return used[a.Zone] - used[b.Zone] })
+		left = slices.DeleteFunc(left, func(m NodeInfo) bool { return m == best })
 		ids = append(ids, best.ID)
 		used[best.Zone]++
 	}

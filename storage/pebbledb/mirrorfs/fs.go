@@ -26,7 +26,7 @@ type FS struct {
 }
 
 // results has an error or nil for each copy.
-type results [Copies]error
+type results [Replicas]error
 
 func (r *results) good() (n int) {
 	for _, err := range r {
@@ -242,7 +242,7 @@ func (l locks) Close() error {
 // file implements vfs.File.
 type file struct {
 	m        *FS
-	replicas [Copies]vfs.File
+	replicas [Replicas]vfs.File
 	offset   int64 // of Read
 }
 

@@ -24,10 +24,10 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Copies is the number of folders of a whole mirror, and quorum the number that it needs.
+// Replicas is the number of folders of a whole mirror, and quorum the number that it needs.
 const (
-	Copies = 3
-	quorum = 2
+	Replicas = 3
+	quorum   = 2
 )
 
 var (
