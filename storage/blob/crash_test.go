@@ -20,7 +20,7 @@ import (
 
 var (
 	crashSeed   = flag.Uint64("crash.seed", 0, "seed of the crash test; 0 is the default of the tier")
-	crashRounds = flag.Int("crash.rounds", 24, "crashes of the crash test")
+	crashRounds = flag.Int("crash.rounds", testutil.Size(9, 24), "crashes of the crash test")
 )
 
 // crashFS is a memory file system that can crash. It replaces ReuseForWrite by several calls. A single call locks the

@@ -25,12 +25,13 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/adminapi"
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
 var (
-	damageCases = flag.Int("damage.cases", 60, "how many damages TestDamagedFolder tries")
-	damageSeed  = flag.Uint64("damage.seed", 1, "chooses them")
+	damageCases = flag.Int("damage.cases", testutil.Size(12, 60), "how many damages TestDamagedFolder tries")
+	damageSeed  = flag.Uint64("damage.seed", 0, "chooses them; 0 is the default of the tier")
 	damageOnly  = flag.String("damage.only", "", "only files with this in their path")
 )
 
@@ -164,7 +165,7 @@ func TestDamagedFolder(t *testing.T) {
 		}
 	}
 	slices.Sort(names)
-	rng := rand.New(rand.NewPCG(*damageSeed, 0))
+	rng := rand.New(rand.NewPCG(testutil.Seed(t, *damageSeed), 0))
 	var refused, partly, whole int
 	for n := range *damageCases {
 		work := filepath.Join(t.TempDir(), "data")

@@ -17,6 +17,7 @@ import (
 	"github.com/anishathalye/porcupine"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 )
@@ -190,10 +191,7 @@ func (c *cluster) judge(history []porcupine.Operation) (byKey [faultKeys][]porcu
 // a refusal, each key must be linearizable, and all members must end with the same rows. A seed repeats the choice of
 // faults, but not the order of goroutines.
 func TestFaults(t *testing.T) {
-	seed := uint64(flags.Seed)
-	if seed == 0 {
-		seed = uint64(time.Now().Unix())
-	}
+	seed := testutil.Seed(t, uint64(flags.Seed))
 	faults, judged := map[string]int{}, 0
 	for n := range uint64(*histories) {
 		var byKey [faultKeys][]porcupine.Operation

@@ -17,7 +17,6 @@ import (
 var flags = func() *kvtest.Flags {
 	f := kvtest.AddFlags(flag.CommandLine)
 	f.Crashes, f.Programs = 5, 1 // each opening takes an election
-	f.Seed = 1
 	return f
 }()
 
