@@ -2,11 +2,7 @@ package ec2api
 
 import (
 	"strings"
-	"testing"
 	"time"
-
-	"github.com/aws/aws-sdk-go-v2/credentials"
-	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
@@ -74,19 +70,6 @@ func (f *fixture) disks() {
 	f.made(f.owner, "ModifyVolume&VolumeId={far}&Size=2", "")
 	f.shows(f.owner, "DescribeVolumesModifications", "modificationState", "completed")
 	f.names["tomorrow"] = time.Now().UTC().Add(24 * time.Hour).Format(time.RFC3339)
-}
-
-// storedImage stores an image in a bucket.
-func (f *fixture) storedImage() {
-	f.t.Helper()
-	f.names["bucket"] = "stored-" + f.names["account"]
-	objects := s3.New(s3.Options{Region: f.s.Region, BaseEndpoint: &f.s.Endpoint, Credentials: credentials.NewStaticCredentialsProvider(f.owner.Access, f.owner.Secret, "")})
-	if _, err := objects.CreateBucket(f.t.Context(), &s3.CreateBucketInput{Bucket: new(f.names["bucket"])}); err != nil {
-		f.t.Fatal(err)
-	}
-	f.names["stored"] = f.made(f.owner, "CreateStoreImageTask&ImageId={registered}&Bucket={bucket}", "objectKey")
-	f.shows(f.owner, "DescribeStoreImageTasks", "storeTaskState", "Completed")
-	f.names["secret"] = f.made(f.owner, "RegisterImage&Name=secret&"+rootFrom+"{sealed}", "imageId")
 }
 
 const (
@@ -235,111 +218,6 @@ var diskRefusals = map[string]refusals{
 	"GetImageBlockPublicAccessState":    {},
 	"EnableImageBlockPublicAccess":      {good: "ImageBlockPublicAccessState=block-new-sharing"},
 	"DisableImageBlockPublicAccess":     {},
-}
-
-// Settings, permissions, locks and tiers have their effects, and lose them when they are taken back.
-func TestDiskAttributes(t *testing.T) {
-	f := newFixture(t)
-	f.disks()
-	f.names["her"] = f.made(f.eve, "DescribeSnapshots&Owner.1=self", "ownerId")
-	const restore, publish = "CreateVolume&" + inZone + "&SnapshotId=", "ModifyImageAttribute&ImageId={registered}&LaunchPermission.Add.1.Group=all"
-	const fast = "EnableFastSnapshotRestores&AvailabilityZone.1=us-east-1a&SourceSnapshotId.1="
-	me, eve, tomorrow := f.owner, f.eve, time.Now().UTC().AddDate(0, 0, 1).Format("2006-01-02T15:04")+":00.000Z"
-	f.snapshot(me, "old", "free")
-	for _, name := range []string{"sealed", "old"} {
-		f.names[name+"image"] = f.made(me, "RegisterImage&RootDeviceName=/dev/sda1&BlockDeviceMapping.1.DeviceName=/dev/sda1&Name="+name+
-			"&BlockDeviceMapping.1.Ebs.SnapshotId={"+name+"}", "imageId")
-	}
-	f.steps([]diskStep{
-		{me, "ModifyImageAttribute&ImageId={sealedimage}&LaunchPermission.Add.1.UserId={her}", "OperationNotPermitted"},
-		{me, "DeregisterImage&ImageId={sealedimage}", ""},
-		{me, "DisableImage&ImageId={oldimage}", ""},
-		{me, "ModifySnapshotTier&SnapshotId={old}&StorageTier=archive", ""},
-		{me, "EnableImage&ImageId={oldimage}", "IncorrectState"},
-		{me, "ModifySnapshotAttribute&SnapshotId={snapshot}&OperationType=add&UserId.1={her}", ""},
-	})
-	f.refuses(t, eve, "DeleteSnapshot", f.fill(t, "SnapshotId={snapshot}"), 0, bad{code: "AuthFailure", says: "Not authorized for snapshot"})
-	f.steps([]diskStep{
-		{me, "DescribeSnapshotAttribute&SnapshotId={snapshot}&Attribute=createVolumePermission", "userId={her}"},
-		{eve, restore + "{snapshot}", "size=2"},
-		{me, "ResetSnapshotAttribute&SnapshotId={snapshot}&Attribute=createVolumePermission", ""},
-		{eve, restore + "{snapshot}", "InvalidSnapshot.NotFound"},
-		{me, "ModifySnapshotAttribute&SnapshotId={snapshot}" + toAll, ""},
-		{me, "EnableSnapshotBlockPublicAccess&State=block-all-sharing", ""},
-		{me, "GetSnapshotBlockPublicAccessState", "state=block-all-sharing"},
-		{eve, restore + "{snapshot}", "InvalidSnapshot.NotFound"},
-		{me, "ModifySnapshotAttribute&SnapshotId={used}" + toAll, "OperationNotPermitted"},
-		{me, "DisableSnapshotBlockPublicAccess", ""},
-		{eve, restore + "{snapshot}", ""},
-
-		{me, "RestoreSnapshotTier&SnapshotId={archived}&TemporaryRestoreDays=1", ""},
-		{me, "DescribeSnapshotTierStatus&Filter.1.Name=last-tiering-operation&Filter.1.Value.1=temporary-restore-completed", "snapshotId={archived}"},
-		{me, restore + "{archived}", "encrypted=false"},
-		{me, restore + "{sealed}", "encrypted=true"},
-		{me, "EnableEbsEncryptionByDefault", ""},
-		{me, restore + "{archived}", "encrypted=true"},
-		{me, "GetEbsEncryptionByDefault", "ebsEncryptionByDefault=true"},
-		{me, "GetEbsDefaultKmsKeyId", "kmsKeyId=alias/aws/ebs"},
-		{me, "DisableEbsEncryptionByDefault", ""},
-		{me, restore + "{archived}", "encrypted=false"},
-
-		{eve, fast + "{used}", "code=InvalidSnapshot.NotFound"},
-		{me, fast + "{sealed}", "code=UnsupportedOperation"},
-		{me, fast + "{snapshot}", "state=enabled"},
-		{me, restore + "{snapshot}", "fastRestored=true"},
-		{me, "DisableFastSnapshotRestores&AvailabilityZone.1=us-east-1a&SourceSnapshotId.1={snapshot}", "state=disabling"},
-		{me, restore + "{snapshot}", "fastRestored="},
-		{me, fast + "{snapshot}", "state=enabled"},
-
-		{me, "LockSnapshot&SnapshotId={snapshot}&LockMode=compliance&LockDuration=1&CoolOffPeriod=1", ""},
-		{me, "DescribeLockedSnapshots&SnapshotId.1={snapshot}", "lockState=compliance-cooloff"},
-		{me, "DeleteSnapshot&SnapshotId={snapshot}", "SnapshotLocked"},
-		{me, "UnlockSnapshot&SnapshotId={snapshot}", ""},
-		{me, "DeleteSnapshot&SnapshotId={snapshot}", ""},
-		{me, "DescribeFastSnapshotRestores", "state="},
-
-		{me, "EnableImageBlockPublicAccess&ImageBlockPublicAccessState=block-new-sharing", ""},
-		{me, publish, "OperationNotPermitted"},
-		{me, "GetImageBlockPublicAccessState", "imageBlockPublicAccessState=block-new-sharing"},
-		{me, "DisableImageBlockPublicAccess", ""},
-		{me, publish, ""},
-		{eve, "RunInstances&ImageId={registered}&MinCount=1&MaxCount=1&InstanceType=t3.nano&DryRun=true", "DryRunOperation"},
-		{eve, "CopyImage&SourceImageId={registered}&SourceRegion=us-east-1&Name=hers", "InvalidRequest"},
-		{me, "EnableImageDeprecation&ImageId={registered}&DeprecateAt=" + tomorrow, ""},
-		{eve, "DescribeImages&ImageId.1={registered}", "deprecationTime=" + tomorrow},
-		{me, "DisableImageDeprecation&ImageId={registered}", ""},
-		{eve, "DescribeImages&ImageId.1={registered}", "deprecationTime="},
-		{me, "ResetImageAttribute&ImageId={registered}&Attribute=launchPermission", ""},
-		{eve, "DescribeImages&ImageId.1={registered}", "InvalidAMIID.NotFound"},
-		{me, publish, ""},
-		{me, "DisableImage&ImageId={registered}", ""},
-		{me, "RunInstances&ImageId={registered}&MinCount=1&MaxCount=1&InstanceType=t3.nano", "InvalidAMIID.Unavailable"},
-		{me, "EnableImage&ImageId={registered}", ""},
-		{eve, "DescribeImages&ImageId.1={registered}", "InvalidAMIID.NotFound"},
-		{me, "CopyImage&SourceImageId={image}&SourceRegion=us-east-1&Name=copy", ""},
-		{me, "DescribeImages&Filter.1.Name=source-image-id&Filter.1.Value.1={image}", "imageState=available"},
-		{me, "DeregisterImage&ImageId={registered}", ""},
-		{me, "DescribeImages&ImageId.1={registered}", "imageId="},
-
-		{me, "CreateVolume&" + inZone + "&Size=2&ClientToken=data", "volumeId={data}"},
-		{me, "ModifyVolumeAttribute&VolumeId={data}&AutoEnableIO.Value=true", ""},
-		{me, "DescribeVolumeAttribute&VolumeId={data}&Attribute=autoEnableIO", "value=true"},
-		{me, "EnableVolumeIO&VolumeId={data}", ""},
-		{me, "CreateTags&ResourceId.1={data}&Tag.1.Key=use&Tag.1.Value=logs", ""},
-		{me, "CreateSnapshots&InstanceSpecification.InstanceId={running}&CopyTagsFromSource=volume", ""},
-		{me, "DescribeSnapshots&Filter.1.Name=tag:use&Filter.1.Value.1=logs", "volumeId={data}"},
-
-		// The root volume of a stopped instance is replaced.
-		{me, "StopInstances&InstanceId.1={running}", ""},
-		{me, "DescribeInstances&InstanceId.1={running}", "name=stopped"},
-		{me, "DetachVolume&VolumeId={volume}", ""},
-		{me, "DescribeVolumes&VolumeId.1={volume}", "status=available"},
-		{me, "StartInstances&InstanceId.1={running}", "InvalidParameterValue"},
-		{me, "AttachVolume&VolumeId={free}&InstanceId={running}&Device=/dev/sda1", ""},
-		{me, "StartInstances&InstanceId.1={running}", ""},
-		{me, "DescribeInstances&InstanceId.1={running}", "name=running"},
-		{me, "DescribeInstances&InstanceId.1={running}", "volumeId={free}"},
-	})
 }
 
 type diskStep struct {

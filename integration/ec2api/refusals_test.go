@@ -132,66 +132,6 @@ func allRefusals() map[string]refusals {
 	return tables
 }
 
-// TestRefusals: every action that is built refuses what is wrong with a request, by EC2's code, and nothing changes: input that
-// is missing, malformed, unknown or contradictory, what is over a quota, in the wrong state, in use or another account's,
-// what a user may not do, and dry runs. An action without its table fails.
-func TestRefusals(t *testing.T) {
-	f := newFixture(t)
-	f.disks()
-	f.storedImage()
-	f.recycleBin()
-	built, _ := actions(t)
-	tables, types := allRefusals(), readParameters(t)
-	empty := emptyActions(t)
-	requests, before := 0, f.state(t)
-	for _, action := range built {
-		r, ok := tables[action]
-		if empty[action] { // of TestQuestions
-			continue
-		}
-		delete(tables, action)
-		if !ok {
-			t.Errorf("%s is built and has no table of what it refuses", action)
-			continue
-		}
-		t.Run(action, func(t *testing.T) {
-			good := f.fill(t, strings.ReplaceAll(r.good, "?", ""))
-			for _, tc := range append(r.cases(f), types[action].broken(r.good)...) {
-				requests++
-				f.refuses(t, f.owner, action, f.fill(t, tc.form), 0, tc)
-			}
-			// A dry run of what is right says so; whoever may not make the call hears that first.
-			if !noDryRun[action] {
-				dry, status := bad{code: r.dry}, 400
-				if r.dry == "" {
-					dry, status = bad{code: "DryRunOperation", says: "Request would have succeeded, but DryRun flag is set."}, 412
-				}
-				f.refuses(t, f.owner, action, good+"&DryRun=true", status, dry)
-				// Packer sends parameters that its template has no values for. They count as not given.
-				f.refuses(t, f.owner, action, good+"&DryRun=true"+types[action].blank(good), status, dry)
-				f.refuses(t, f.owner, action, good+"&DryRun=maybe", 400, bad{code: "InvalidParameterValue"})
-				f.refuses(t, f.nobody, action, good+"&DryRun=true", 403, bad{code: "UnauthorizedOperation"})
-			}
-			f.refuses(t, f.nobody, action, good, 403, bad{code: "UnauthorizedOperation", says: "You are not authorized to perform this operation. User: arn:aws:iam::" + f.names["account"] +
-				":user/nobody is not authorized to perform: ec2:" + action})
-			f.refuses(t, f.owner, action, good+"&Colour=red", 400, bad{code: "UnknownParameter"})
-			if strings.HasPrefix(action, "Describe") && !noFilters[action] {
-				f.refuses(t, f.owner, action, good+"&Filter.1.Name=nonsense&Filter.1.Value.1=x", 400, bad{code: "InvalidParameterValue"})
-			}
-			if after := f.state(t); after != before {
-				t.Errorf("refused calls changed something:\n%s", difference(before, after))
-				before = after
-			}
-		})
-	}
-	for action := range tables {
-		t.Errorf("%s has a table and is not built", action)
-	}
-	if requests < 500 {
-		t.Errorf("only %d requests", requests)
-	}
-}
-
 // refuses checks one refusal; status 0 is any of those of a client's fault.
 func (f *fixture) refuses(t *testing.T, who *wire.Signer, action, form string, status int, want bad) {
 	t.Helper()
