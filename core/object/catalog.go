@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/rows"
 	"github.com/aureole-cloud/aureole/storage/keys"
@@ -288,15 +289,21 @@ func (ct *catalog) commitIn(ctx context.Context, b *bucket, shard kv.Shard, buil
 	}
 }
 
+// update commits a change to the rows of b in the control shard, and removes b from the cache. After a conflict it calls
+// plan again. Errors have no operation yet; the caller names it.
+func (ct *catalog) update(ctx context.Context, b *bucket, plan func(*kv.Batch) error) error {
+	defer ct.cache.drop(b.Name)
+	return controlstore.Update(ctx, ct.kv, "", func(batch *kv.Batch) error { return failed("", b.Name, plan(batch)) })
+}
+
 // writeBucketConfig writes a document, or deletes it if data is nil. It returns an error if the bucket no longer exists, or if
 // allowed refuses the current settings.
 func (ct *catalog) writeBucketConfig(ctx context.Context, b *bucket, k BucketConfig, data []byte, allowed func(*bucketConfigs) error) error {
-	for {
+	return ct.update(ctx, b, func(batch *kv.Batch) error {
 		now, rev, err := ct.reread(ctx, b)
 		if err != nil {
 			return err
 		}
-		var batch kv.Batch
 		batch.IfRevision(rows.NameKey(b.Name), rev.name)
 		if allowed != nil {
 			if err := allowed(now.settings); err != nil {
@@ -316,19 +323,15 @@ func (ct *catalog) writeBucketConfig(ctx context.Context, b *bucket, k BucketCon
 			batch.Put(configKey(b.Name, k), encodeConfig(b.ID, data))
 		}
 		if k == ConfigLifecycle {
-			noteLifecycle(&batch, b, data != nil)
+			noteLifecycle(batch, b, data != nil)
 		}
-		_, err = ct.kv.Commit(ctx, kv.Control, &batch)
-		ct.cache.drop(b.Name)
-		if !errors.Is(err, kv.ErrConditionFailed) {
-			return err
-		}
-	}
+		return nil
+	})
 }
 
 // changeBucketRecord changes the record of a bucket in the control shard.
 func (ct *catalog) changeBucketRecord(ctx context.Context, b *bucket, change func(*rows.Bucket, *kv.Batch) error) error {
-	for {
+	return ct.update(ctx, b, func(batch *kv.Batch) error {
 		v, err := ct.kv.Get(ctx, kv.Control, rows.NameKey(b.Name))
 		if errors.Is(err, kv.ErrNotFound) {
 			return noSuchBucket(b.Name)
@@ -342,20 +345,15 @@ func (ct *catalog) changeBucketRecord(ctx context.Context, b *bucket, change fun
 		if rec.ID != uint64(b.ID) {
 			return noSuchBucket(b.Name)
 		}
-		var batch kv.Batch
-		if err := change(&rec, &batch); err != nil {
+		if err := change(&rec, batch); err != nil {
 			return err
 		}
 		data := rows.Encode(&rec)
 		batch.IfRevision(rows.NameKey(b.Name), v.Revision)
 		batch.Put(rows.NameKey(b.Name), data)
 		batch.Put(rows.AccountKey(rec.Account, b.Name), data)
-		_, err = ct.kv.Commit(ctx, kv.Control, &batch)
-		ct.cache.drop(b.Name)
-		if !errors.Is(err, kv.ErrConditionFailed) {
-			return err
-		}
-	}
+		return nil
+	})
 }
 
 // decisive are the settings that other settings are checked against.

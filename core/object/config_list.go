@@ -130,12 +130,11 @@ func (s *ConfigService) DeleteConfigEntry(ctx context.Context, who iam.Principal
 
 // writeConfigEntry writes a configuration, or deletes it if row is nil. It returns an error if the bucket no longer exists.
 func (s *ConfigService) writeConfigEntry(ctx context.Context, b *bucket, k ConfigList, id string, row []byte) error {
-	for {
+	return s.catalog.update(ctx, b, func(batch *kv.Batch) error {
 		_, rev, err := s.catalog.reread(ctx, b)
 		if err != nil {
 			return err
 		}
-		var batch kv.Batch
 		batch.IfRevision(rows.NameKey(b.Name), rev.name)
 		if row == nil {
 			batch.Delete(configEntryKey(b.Name, k, id))
@@ -145,10 +144,8 @@ func (s *ConfigService) writeConfigEntry(ctx context.Context, b *bucket, k Confi
 			}
 			batch.Put(configEntryKey(b.Name, k, id), row)
 		}
-		if _, err = s.kv.Commit(ctx, kv.Control, &batch); !errors.Is(err, kv.ErrConditionFailed) {
-			return err
-		}
-	}
+		return nil
+	})
 }
 
 // checkConfigListLimit returns an error if the bucket already has the maximum number of configurations and this one would be new.

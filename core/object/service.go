@@ -202,26 +202,25 @@ func (s *Service) Background() Background {
 	}
 }
 
-// loadShardMap reads the shard map. If the store is new, it creates one.
+// loadShardMap reads the shard map. If the store is new, it creates the map.
 func loadShardMap(ctx context.Context, store kv.Store) (*rows.ShardMap, error) {
+	var m *rows.ShardMap
 	key := []byte(rows.CtlShards)
-	for {
+	err := controlstore.Update(ctx, store, "shard map", func(b *kv.Batch) error {
 		v, err := store.Get(ctx, kv.Control, key)
-		if err == nil {
-			m := &rows.ShardMap{}
-			if err := rows.Decode(v.Data, m); err != nil {
-				return nil, fmt.Errorf("shard map: %w", err)
-			}
-			return m, m.Validate(store.Shards())
+		if errors.Is(err, kv.ErrNotFound) {
+			m = rows.NewShardMap(store.Shards())
+			b.IfAbsent(key)
+			b.Put(key, rows.Encode(m))
+			return nil
+		} else if err != nil {
+			return err
 		}
-		if !errors.Is(err, kv.ErrNotFound) {
-			return nil, err
-		}
-		var b kv.Batch
-		b.IfAbsent(key)
-		b.Put(key, rows.Encode(rows.NewShardMap(store.Shards())))
-		if _, err := store.Commit(ctx, kv.Control, &b); err != nil && !errors.Is(err, kv.ErrConditionFailed) {
-			return nil, err
-		}
+		m = &rows.ShardMap{}
+		return rows.Decode(v.Data, m)
+	})
+	if err != nil {
+		return nil, err
 	}
+	return m, m.Validate(store.Shards())
 }
