@@ -112,18 +112,18 @@ func (r *request) aclBody(valid func(canned string) bool) (object.ACLInput, erro
 		return in, err
 	}
 	var doc s3xml.AccessControlPolicy
-	there, err := r.readOptionalXML("AccessControlPolicy", &doc)
+	present, err := r.readOptionalXML("AccessControlPolicy", &doc)
 	switch {
-	case !in.IsZero() && (there || err != nil && r.contentLength() != 0):
+	case !in.IsZero() && (present || err != nil && r.contentLength() != 0):
 		return in, s3err.New(s3err.UnexpectedContent)
 	case err != nil:
 		if s3err.From(err).Code == s3err.MalformedXML {
 			err = s3err.New(s3err.MalformedACL)
 		}
 		return in, err
-	case !there && in.IsZero():
+	case !present && in.IsZero():
 		return in, s3err.New(s3err.MissingSecurityHeader).With("MissingHeaderName", "x-amz-acl")
-	case !there:
+	case !present:
 		return in, nil
 	case doc.Owner == nil || doc.List == nil:
 		return in, s3err.New(s3err.MalformedACL)

@@ -16,29 +16,29 @@ func TestAllocations(t *testing.T) {
 	for _, c := range []struct {
 		method string
 		body   int
-		most   float64
+		limit  float64
 	}{{"GET", 4096, 28}, {"HEAD", 0, 23}} {
 		r := newRequest(c.method, "/bkt/k", "")
 		r.sign(f.addr, testKeyID, testSecret)
 		wire := []byte(r.wire())
 		conn := f.dial()
 		br := bufio.NewReaderSize(conn, 16<<10)
-		most := c.most
+		limit := c.limit
 		if raceEnabled {
-			most *= 2 // the race detector makes sync.Pool drop items
+			limit *= 2 // the race detector makes sync.Pool drop items
 		}
 		n := testing.AllocsPerRun(300, func() {
 			if _, err := conn.Write(wire); err != nil {
 				t.Fatal(err)
 			}
-			if err := readAnswer(br, c.method, c.body); err != nil {
+			if err := readResponse(br, c.method, c.body); err != nil {
 				t.Fatal(err)
 			}
 		})
 		conn.Close()
 		t.Logf("%s: %v allocations", c.method, n)
-		if n > most {
-			t.Errorf("%s: %v allocations, want %v at most", c.method, n, most)
+		if n > limit {
+			t.Errorf("%s: %v allocations, want %v at most", c.method, n, limit)
 		}
 	}
 }

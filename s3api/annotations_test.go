@@ -19,9 +19,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 )
 
-// TestAnnotationAnswers compares responses with those of Amazon. The documents were recorded in us-east-1 in September 2026
+// TestAnnotationResponses compares responses with those of Amazon. The documents were recorded in us-east-1 in September 2026
 // (in the tests of backlot), and the codes are in Amazon's list of errors for annotations.
-func TestAnnotationAnswers(t *testing.T) {
+func TestAnnotationResponses(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.do("PUT", "/bkt/k", "x")
@@ -119,9 +119,9 @@ func TestAnnotationConditions(t *testing.T) {
 // TestAnnotationsGoToOtherServers replicates annotations to a second server with the SDK. The second server must support
 // annotations.
 func TestAnnotationsGoToOtherServers(t *testing.T) {
-	here, there := start(t), start(t)
-	src := here.versioned("src")
-	there.versioned("copies")
+	source, destination := start(t), start(t)
+	src := source.versioned("src")
+	destination.versioned("copies")
 	var written atomic.Bool // set if annotations are sent to a server that does not support them and returns the object instead
 	old := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
@@ -131,16 +131,16 @@ func TestAnnotationsGoToOtherServers(t *testing.T) {
 		}
 	}))
 	defer old.Close()
-	ctx, c := context.Background(), here.client()
-	for name, url := range map[string]string{"new": "http://" + there.addr, "old": old.URL} {
-		must(t, here.targets.Put(ctx, delivery.Target{Name: name, Kind: delivery.S3, URL: url, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret), Accounts: []string{testAccount}}))
+	ctx, c := context.Background(), source.client()
+	for name, url := range map[string]string{"new": "http://" + destination.addr, "old": old.URL} {
+		must(t, source.targets.Put(ctx, delivery.Target{Name: name, Kind: delivery.S3, URL: url, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret), Accounts: []string{testAccount}}))
 	}
 	rule := func(name string, n int32) types.ReplicationRule {
 		return types.ReplicationRule{Status: "Enabled", ID: &name, Priority: &n, Filter: &types.ReplicationRuleFilter{Prefix: &name},
 			DeleteMarkerReplication: &types.DeleteMarkerReplication{Status: "Disabled"}, Destination: &types.Destination{Bucket: aws.String("arn:aws:s3:::" + name)}}
 	}
 	_, err := c.PutBucketReplication(ctx, &s3.PutBucketReplicationInput{Bucket: src, ReplicationConfiguration: &types.ReplicationConfiguration{
-		Role: here.role(testAccount), Rules: []types.ReplicationRule{rule("new", 1), rule("old", 2)}}})
+		Role: source.role(testAccount), Rules: []types.ReplicationRule{rule("new", 1), rule("old", 2)}}})
 	must(t, err)
 	for key, want := range map[string]types.ReplicationStatus{"new": "COMPLETED", "old": "FAILED"} {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: src, Key: &key, Body: strings.NewReader("x")})
@@ -154,7 +154,7 @@ func TestAnnotationsGoToOtherServers(t *testing.T) {
 			return a.ReplicationStatus == want
 		})
 	}
-	if a := there.do("GET", "/copies/new?annotation&annotationName=n", ""); a.body != "carried" {
+	if a := destination.do("GET", "/copies/new?annotation&annotationName=n", ""); a.body != "carried" {
 		t.Errorf("%d %s", a.status, a.body)
 	}
 	if written.Load() {

@@ -177,7 +177,7 @@ var bodies = map[string]string{
 var ownIDs = regexp.MustCompile(`<(RequestId|HostId)>[^<]*`)
 
 // try sends a valid request for an operation on a bucket, or on the object k in it.
-func (f *fixture) try(row *s3api.Row, bucket, upload, id, secret string) answer {
+func (f *fixture) try(row *s3api.Row, bucket, upload, id, secret string) response {
 	target := "/" + bucket
 	if row.OnObject {
 		target += "/k"
@@ -248,7 +248,7 @@ func TestOtherAccounts(t *testing.T) {
 	must(t, err)
 	_, eve, err := f.iam.CreateUser(ctx, "eve", iam.CreateUserOptions{})
 	must(t, err)
-	ask := func(row *s3api.Row, id, secret string) answer { return f.try(row, "mine", *up.UploadId, id, secret) }
+	ask := func(row *s3api.Row, id, secret string) response { return f.try(row, "mine", *up.UploadId, id, secret) }
 	rows := s3api.Rows()
 	state := func() string {
 		var all strings.Builder
@@ -291,7 +291,7 @@ func TestPartsOfOlderVersions(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), f.listed("open", "ObjectWriter")
 	f.versioning("open", "Enabled")
-	ask := func(upload *string) answer {
+	ask := func(upload *string) response {
 		return f.anonymous("GET", "/open/k?part&partNumber=1&uploadId="+*upload, "")
 	}
 	upload := func(acl types.ObjectCannedACL) *string {
@@ -370,7 +370,7 @@ func TestPoliciesSeeWhatCounts(t *testing.T) {
 	deny := func(operator, key, value string) {
 		f.putPolicy("bkt", `{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::bkt/*","Condition":{"`+operator+`":{"`+key+`":"`+value+`"}}}`)
 	}
-	post := func(header string, fields ...[2]string) answer {
+	post := func(header string, fields ...[2]string) response {
 		conditions := `{"bucket": "bkt"}, {"key": "k"}`
 		for _, field := range fields {
 			conditions += `, {"` + field[0] + `": "` + field[1] + `"}`

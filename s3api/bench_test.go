@@ -28,7 +28,7 @@ func bench(b *testing.B, f *fixture, r *rawRequest, wantBody int) {
 				b.Error(err)
 				return
 			}
-			if err := readAnswer(br, r.method, wantBody); err != nil {
+			if err := readResponse(br, r.method, wantBody); err != nil {
 				b.Error(err)
 				return
 			}
@@ -36,8 +36,8 @@ func bench(b *testing.B, f *fixture, r *rawRequest, wantBody int) {
 	})
 }
 
-// readAnswer reads a response with as little work as possible.
-func readAnswer(br *bufio.Reader, method string, wantBody int) error {
+// readResponse reads a response with as little work as possible.
+func readResponse(br *bufio.Reader, method string, wantBody int) error {
 	status, err := br.ReadSlice('\n')
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func BenchmarkGet64M(b *testing.B) {
 		if _, err := io.WriteString(c, r.wire()); err != nil {
 			b.Fatal(err)
 		}
-		if err := readAnswer(br, "GET", 64<<20); err != nil {
+		if err := readResponse(br, "GET", 64<<20); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -137,7 +137,7 @@ func BenchmarkPut64M(b *testing.B) {
 		if _, err := io.WriteString(c, wire); err != nil {
 			b.Fatal(err)
 		}
-		if err := readAnswer(c.br, "PUT", 0); err != nil {
+		if err := readResponse(c.br, "PUT", 0); err != nil {
 			b.Fatal(err)
 		}
 	}

@@ -86,9 +86,9 @@ func (up *upload) memory() int64 {
 	return min(up.size, uploadMemory)
 }
 
-func tooLarge(size, most int64) error {
+func tooLarge(size, limit int64) error {
 	return s3err.New(s3err.EntityTooLarge).With("ProposedSize", strconv.FormatInt(size, 10)).
-		With("MaxSizeAllowed", strconv.FormatInt(most, 10))
+		With("MaxSizeAllowed", strconv.FormatInt(limit, 10))
 }
 
 // checkContentLength refuses a PUT with a Content-Length that no operation accepts. It is called before a client that waits
@@ -157,8 +157,8 @@ func (r *request) openBody(maxSize int64) (*upload, error) {
 // latter determines how the body is decoded, so the chunk headers would be stored as data. The messages are those of Amazon
 // (benbjohnson/litestream#889, usememos/memos#4511).
 func (r *request) checkFraming(hash string) error {
-	encoding, there := r.lookupHeader("Content-Encoding")
-	if !there || strings.HasPrefix(hash, "STREAMING-") || withoutAWSChunked(encoding) == encoding {
+	encoding, present := r.lookupHeader("Content-Encoding")
+	if !present || strings.HasPrefix(hash, "STREAMING-") || withoutAWSChunked(encoding) == encoding {
 		return nil
 	}
 	if hash == "" || hash == sigv4.UnsignedPayload {

@@ -40,14 +40,14 @@ type Config struct {
 
 // Limits limits the resources that requests can use. Fields that are zero have defaults.
 type Limits struct {
-	XMLBody      int64         // maximum size of an XML document; 0 is 1 MiB
-	DeleteBody   int64         // maximum size of a DeleteObjects; 0 is 8 MiB: 1,000 keys of 1,024 bytes, all of them escaped
-	CompleteBody int64         // maximum size of a CompleteMultipartUpload; 0 is 4 MiB: 10,000 parts with checksums
-	PostFields   int64         // maximum size of the fields before the file in a POST form; 0 is 20 KiB, as in S3
-	Selects      int           // concurrent SelectObjectContent requests, of which a quarter may be anonymous; 0 is 32
-	UnknownTime  time.Duration // timeout for the body of an anonymous form or document; 0 is one minute
-	Patience     time.Duration // how long a copy or completion may take before the response begins with white space; 0 is 5 s
-	Heartbeat    time.Duration // interval of further white space; 0 is 5 s
+	XMLBody        int64         // maximum size of an XML document; 0 is 1 MiB
+	DeleteBody     int64         // maximum size of a DeleteObjects; 0 is 8 MiB: 1,000 keys of 1,024 bytes, all of them escaped
+	CompleteBody   int64         // maximum size of a CompleteMultipartUpload; 0 is 4 MiB: 10,000 parts with checksums
+	PostFields     int64         // maximum size of the fields before the file in a POST form; 0 is 20 KiB, as in S3
+	Selects        int           // concurrent SelectObjectContent requests, of which a quarter may be anonymous; 0 is 32
+	UnknownTime    time.Duration // timeout for the body of an anonymous form or document; 0 is one minute
+	KeepAliveAfter time.Duration // how long a copy or completion may take before the response begins with white space; 0 is 5 s
+	Heartbeat      time.Duration // interval of further white space; 0 is 5 s
 }
 
 func (l Limits) withDefaults() Limits {
@@ -66,8 +66,8 @@ func (l Limits) withDefaults() Limits {
 	if l.Selects == 0 {
 		l.Selects = 32
 	}
-	if l.Patience == 0 {
-		l.Patience = 5 * time.Second
+	if l.KeepAliveAfter == 0 {
+		l.KeepAliveAfter = 5 * time.Second
 	}
 	if l.Heartbeat == 0 {
 		l.Heartbeat = 5 * time.Second
@@ -98,7 +98,7 @@ func (c Config) Validate() error {
 	case c.Objects == nil, c.IAM == nil:
 		return errors.New("s3api: config: Objects and IAM are needed")
 	case c.Limits.XMLBody < 0, c.Limits.DeleteBody < 0, c.Limits.CompleteBody < 0, c.Limits.PostFields < 0,
-		c.Limits.Selects < 0, c.Limits.UnknownTime < 0, c.Limits.Patience < 0, c.Limits.Heartbeat < 0:
+		c.Limits.Selects < 0, c.Limits.UnknownTime < 0, c.Limits.KeepAliveAfter < 0, c.Limits.Heartbeat < 0:
 		return errors.New("s3api: config: negative limit")
 	}
 	for _, d := range append(c.Domains[:len(c.Domains):len(c.Domains)], c.WebsiteDomains...) {

@@ -106,9 +106,9 @@ func tokenRune(c rune) bool {
 
 // corsMatch is the CORS rule that applies to a request.
 type corsMatch struct {
-	rule   *bucketconfig.CORSRule
-	origin string // value of Access-Control-Allow-Origin
-	asked  []string
+	rule      *bucketconfig.CORSRule
+	origin    string // value of Access-Control-Allow-Origin
+	requested []string
 }
 
 // matchCORS returns the first rule that allows pages of origin to send method with headers.
@@ -122,7 +122,7 @@ func matchCORS(rules []bucketconfig.CORSRule, origin, method string, headers []s
 		if at < 0 || slices.ContainsFunc(headers, func(h string) bool { return !allowsHeader(c, h) }) {
 			continue
 		}
-		m := corsMatch{rule: c, origin: origin, asked: headers}
+		m := corsMatch{rule: c, origin: origin, requested: headers}
 		if c.Origins[at] == "*" {
 			m.origin = "*"
 		}
@@ -150,8 +150,8 @@ func (m *corsMatch) fields() []field {
 		{"Access-Control-Allow-Origin", m.origin},
 		{"Access-Control-Allow-Methods", strings.Join(m.rule.Methods, ", ")},
 	}
-	if len(m.asked) > 0 {
-		f = append(f, field{"Access-Control-Allow-Headers", strings.Join(m.asked, ", ")})
+	if len(m.requested) > 0 {
+		f = append(f, field{"Access-Control-Allow-Headers", strings.Join(m.requested, ", ")})
 	}
 	if len(m.rule.Expose) > 0 {
 		f = append(f, field{"Access-Control-Expose-Headers", strings.Join(m.rule.Expose, ", ")})

@@ -74,15 +74,15 @@ func (r *request) bucketLocation(region string) string {
 // purpose buckets"; the error codes are those that users report.
 func (r *request) checkNamespace(region string) error {
 	const header = "x-amz-bucket-namespace"
-	namespace, there := r.lookupHeader(header)
+	namespace, present := r.lookupHeader(header)
 	rest, reserved := strings.CutSuffix(r.bucket, "-an")
 	own := strings.HasSuffix(rest, "-"+r.who.AccountID+"-"+cmp.Or(region, r.srv.cfg.Region))
 	switch {
-	case there && namespace != "global" && namespace != "account-regional":
+	case present && namespace != "global" && namespace != "account-regional":
 		return s3err.Newf(s3err.InvalidNamespaceHeader, "The x-amz-bucket-namespace header value %s is not valid. Only account-regional or global is supported.", namespace)
 	case namespace == "account-regional" && (!reserved || !own), namespace == "global" && reserved:
 		return s3err.New(s3err.InvalidBucketNamespace).With("BucketNamespace", namespace)
-	case reserved && !there:
+	case reserved && !present:
 		return s3err.New(s3err.MissingNamespaceHeader)
 	}
 	return nil

@@ -217,7 +217,7 @@ func (f *fixture) succeeds(method, target string) error {
 	return nil
 }
 
-func brief(a answer, name string) string {
+func brief(a response, name string) string {
 	if a.status >= 300 {
 		name = "Code"
 	}

@@ -13,40 +13,40 @@ import (
 )
 
 // short returns the status and the code of a response, followed by more.
-func (a answer) short(more ...string) string {
+func (a response) short(more ...string) string {
 	return strings.Join(append([]string{strings.TrimSpace(fmt.Sprint(a.status, " ", a.code()))}, more...), " ")
 }
 
-// begun is an upload that is not complete.
-type begun struct {
+// startedUpload is an upload that is not complete.
+type startedUpload struct {
 	f          *fixture
 	target, id string
 	listed     []string // Part elements for the completion
 }
 
-func (f *fixture) begin(t *testing.T, target string, header ...string) *begun {
+func (f *fixture) begin(t *testing.T, target string, header ...string) *startedUpload {
 	t.Helper()
 	a := f.do("POST", target+"?uploads", "", header...)
 	if a.status != 200 {
 		t.Fatalf("begin: %d %s", a.status, a.body)
 	}
-	return &begun{f: f, target: target, id: element(a.body, "UploadId")}
+	return &startedUpload{f: f, target: target, id: element(a.body, "UploadId")}
 }
 
 // part uploads a part and adds it to the list for the completion.
-func (u *begun) part(t *testing.T, n int, body string, header ...string) *begun {
+func (u *startedUpload) part(t *testing.T, n int, body string, header ...string) *startedUpload {
 	t.Helper()
 	a := u.f.put(t, fmt.Sprintf("%s?partNumber=%d&uploadId=%s", u.target, n, u.id), body, header...)
 	u.listed = append(u.listed, fmt.Sprintf("<Part><PartNumber>%d</PartNumber><ETag>%s</ETag></Part>", n, a.header.Get("ETag")))
 	return u
 }
 
-func (u *begun) complete(header ...string) answer {
+func (u *startedUpload) complete(header ...string) response {
 	return u.f.do("POST", u.target+"?uploadId="+u.id, "<CompleteMultipartUpload>"+strings.Join(u.listed, "")+"</CompleteMultipartUpload>", header...)
 }
 
 // made completes the upload, which must succeed.
-func (u *begun) made(t *testing.T, header ...string) {
+func (u *startedUpload) made(t *testing.T, header ...string) {
 	t.Helper()
 	if a := u.complete(header...); a.status != 200 {
 		t.Fatalf("complete: %d %s", a.status, a.body)
@@ -63,7 +63,7 @@ func customer(key string) []string {
 }
 
 func TestDialectObjects(t *testing.T) {
-	const sumsAsked, crc32Asked = "x-amz-checksum-algorithm: SHA256", "x-amz-checksum-algorithm: CRC32"
+	const sha256Requested, crc32Requested = "x-amz-checksum-algorithm: SHA256", "x-amz-checksum-algorithm: CRC32"
 	big := strings.Repeat("5", 5<<20) // minimum size of all parts except the last one
 	compare(t, []difference{
 		{"AbsentPartInvalid", func(t *testing.T, f *fixture) string {
@@ -79,7 +79,7 @@ func TestDialectObjects(t *testing.T) {
 
 		{"PartsKeepChecksums", func(t *testing.T, f *fixture) string {
 			b := "/" + f.bucket("part-checksums")
-			f.begin(t, b+"/key", crc32Asked, "x-amz-checksum-type: FULL_OBJECT").part(t, 1, big).part(t, 2, "end").made(t)
+			f.begin(t, b+"/key", crc32Requested, "x-amz-checksum-type: FULL_OBJECT").part(t, 1, big).part(t, 2, "end").made(t)
 			a := f.do("GET", b+"/key?partNumber=2", "", "x-amz-checksum-mode: ENABLED")
 			return strings.TrimSpace(a.body + " " + a.header.Get("x-amz-checksum-crc32") + " " + a.header.Get("x-amz-checksum-type"))
 		}, "end", "end " + crc32Of("end") + " FULL_OBJECT"},
@@ -103,8 +103,8 @@ func TestDialectObjects(t *testing.T) {
 
 		{"ChecksumTypeImplied", func(t *testing.T, f *fixture) string {
 			b := "/" + f.bucket("implied-type")
-			begin := func() *begun {
-				return f.begin(t, b+"/key", crc32Asked, "x-amz-checksum-type: FULL_OBJECT").part(t, 1, "body")
+			begin := func() *startedUpload {
+				return f.begin(t, b+"/key", crc32Requested, "x-amz-checksum-type: FULL_OBJECT").part(t, 1, "body")
 			}
 			return begin().complete("x-amz-checksum-crc32: "+crc32Of("body")).short() + "; " +
 				begin().complete("x-amz-checksum-crc32: "+crc32Of("other")).short() + "; " +
@@ -113,12 +113,12 @@ func TestDialectObjects(t *testing.T) {
 
 		{"PartChecksumsOptional", func(t *testing.T, f *fixture) string {
 			b := "/" + f.bucket("optional-checksums")
-			return f.begin(t, b+"/key", sumsAsked).part(t, 1, "body").complete().short()
+			return f.begin(t, b+"/key", sha256Requested).part(t, 1, "body").complete().short()
 		}, "400 InvalidRequest", "200"},
 
 		{"AttributesCountParts", func(t *testing.T, f *fixture) string {
 			b := "/" + f.bucket("counted-parts")
-			u := f.begin(t, b+"/key", crc32Asked, "x-amz-checksum-type: COMPOSITE").part(t, 1, "body")
+			u := f.begin(t, b+"/key", crc32Requested, "x-amz-checksum-type: COMPOSITE").part(t, 1, "body")
 			u.listed = []string{strings.Replace(u.listed[0], "</Part>", "<ChecksumCRC32>"+crc32Of("body")+"</ChecksumCRC32></Part>", 1)}
 			u.made(t)
 			shown := element(f.do("GET", b+"/key?attributes", "", "x-amz-object-attributes: Checksum").body, "ChecksumCRC32")
@@ -236,7 +236,7 @@ func TestDialectConditionsAreAtomic(t *testing.T) {
 	etag := f.put(t, b+"/sample", "new").header.Get("ETag")
 	f.put(t, b+"/key", "old")
 	const writers = 12
-	outcomes := make([]answer, writers)
+	outcomes := make([]response, writers)
 	var all sync.WaitGroup
 	for i := range writers {
 		if i%2 == 0 {

@@ -35,9 +35,9 @@ func encryptionMethod(v string) (object.EncryptionMethod, bool) {
 	return object.EncryptNone, false
 }
 
-// noteEncryption records whether the request has any encryption headers. Most do not, and then other functions need not look
+// recordEncryption records whether the request has any encryption headers. Most do not, and then other functions need not look
 // for them.
-func (r *request) noteEncryption() {
+func (r *request) recordEncryption() {
 	for i := range r.headers {
 		name := r.headers[i].Name
 		if hasPrefixFold(name, hdrSSE) || hasPrefixFold(name, "x-amz-copy-source-server-side-encryption") {

@@ -230,7 +230,7 @@ func TestErrors(t *testing.T) {
 func TestAuthenticationErrors(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
-	send := func(r *rawRequest) answer {
+	send := func(r *rawRequest) response {
 		t.Helper()
 		c := f.dial()
 		defer c.Close()
@@ -238,7 +238,7 @@ func TestAuthenticationErrors(t *testing.T) {
 		must(t, err)
 		return c.read(r.method)
 	}
-	signed := func(change func(*rawRequest), keyID, secret string) answer {
+	signed := func(change func(*rawRequest), keyID, secret string) response {
 		t.Helper()
 		r := newRequest("PUT", "/bkt/k", "body")
 		r.sign(f.addr, keyID, secret)
@@ -246,7 +246,7 @@ func TestAuthenticationErrors(t *testing.T) {
 		return send(r)
 	}
 	for name, c := range map[string]struct {
-		got    answer
+		got    response
 		status int
 		code   string
 	}{

@@ -104,11 +104,11 @@ func (e *events) waitFor(t testing.TB, id string) awshttp.Event {
 func (e *events) note(t testing.TB) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	answers := map[harness.Answer]bool{}
+	responses := map[harness.Answer]bool{}
 	for _, ev := range e.list {
-		answers[harness.Answer{Operation: ev.Operation, Code: ev.Code}] = true
+		responses[harness.Answer{Operation: ev.Operation, Code: ev.Code}] = true
 	}
-	harness.NoteAnswers(t, answers)
+	harness.NoteAnswers(t, responses)
 }
 
 type option func(*s3api.Config)
@@ -251,15 +251,15 @@ func (f *fixture) dial() *conn {
 	return &conn{Conn: c, t: f.t, br: bufio.NewReader(c)}
 }
 
-// answer is a response with its body.
-type answer struct {
+// response is a response with its body.
+type response struct {
 	status int
 	header http.Header
 	body   string
 	close  bool
 }
 
-func (c *conn) read(method string) answer {
+func (c *conn) read(method string) response {
 	c.t.Helper()
 	resp, err := http.ReadResponse(c.br, &http.Request{Method: method})
 	if err != nil {
@@ -269,11 +269,11 @@ func (c *conn) read(method string) answer {
 	if err != nil {
 		c.t.Fatalf("reading the body: %v", err)
 	}
-	return answer{resp.StatusCode, resp.Header, string(body), resp.Close}
+	return response{resp.StatusCode, resp.Header, string(body), resp.Close}
 }
 
 // code returns the error code in the body.
-func (a answer) code() string { return element(a.body, "Code") }
+func (a response) code() string { return element(a.body, "Code") }
 
 func element(body, name string) string {
 	_, rest, ok := strings.Cut(body, "<"+name+">")
@@ -285,13 +285,13 @@ func element(body, name string) string {
 }
 
 // do signs and sends a request and returns the response. header has lines of the form "Name: value".
-func (f *fixture) do(method, target, body string, header ...string) answer {
+func (f *fixture) do(method, target, body string, header ...string) response {
 	f.t.Helper()
 	return f.send(newRequest(method, target, body, header...))
 }
 
 // send signs and sends a request and returns the response.
-func (f *fixture) send(r *rawRequest) answer {
+func (f *fixture) send(r *rawRequest) response {
 	f.t.Helper()
 	c := f.dial()
 	defer c.Close()
@@ -302,7 +302,7 @@ func (f *fixture) send(r *rawRequest) answer {
 }
 
 // anonymous is like do without a signature.
-func (f *fixture) anonymous(method, target, body string, header ...string) answer {
+func (f *fixture) anonymous(method, target, body string, header ...string) response {
 	f.t.Helper()
 	c := f.dial()
 	defer c.Close()

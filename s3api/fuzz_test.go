@@ -53,8 +53,8 @@ func FuzzRequest(f *testing.F) {
 			t.Fatalf("no answer to %q: %v", r.wire(), err)
 		}
 		defer resp.Body.Close()
-		if answer, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode == http.StatusInternalServerError || resp.Header.Get("x-amz-request-id") == "" {
-			t.Errorf("%q: %d %s %v", r.wire(), resp.StatusCode, answer, err)
+		if response, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode == http.StatusInternalServerError || resp.Header.Get("x-amz-request-id") == "" {
+			t.Errorf("%q: %d %s %v", r.wire(), resp.StatusCode, response, err)
 		}
 	})
 }

@@ -54,13 +54,13 @@ func (r *request) read(f reader, in *object.GetInput) (*object.GetResult, error)
 	if v == "" || in.Range.Kind == object.RangeNone || len(in.Conditions.IfMatch) > 0 || !in.Conditions.IfUnmodifiedSince.IsZero() {
 		return f(r.ctx, r.who, in)
 	}
-	asked := *in
+	requested := *in
 	if t, ok := parseTime(v); ok {
-		asked.Conditions.IfUnmodifiedSince = t
+		requested.Conditions.IfUnmodifiedSince = t
 	} else {
-		asked.Conditions.IfMatch = []string{bareETag(v)}
+		requested.Conditions.IfMatch = []string{bareETag(v)}
 	}
-	res, err := f(r.ctx, r.who, &asked)
+	res, err := f(r.ctx, r.who, &requested)
 	if errs.KindOf(err) == errs.Precondition {
 		in.Range = object.Range{}
 		return f(r.ctx, r.who, in)

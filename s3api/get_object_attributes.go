@@ -12,7 +12,7 @@ import (
 
 // getObjectAttributes handles GET /bucket/key?attributes
 func getObjectAttributes(r *request) (*response, error) {
-	asked, err := parseAttributes(r.headerList("x-amz-object-attributes"))
+	requested, err := parseAttributes(r.headerList("x-amz-object-attributes"))
 	if err != nil {
 		return nil, err
 	}
@@ -34,10 +34,10 @@ func getObjectAttributes(r *request) (*response, error) {
 		return nil, err
 	}
 	x := s3xml.New("GetObjectAttributesResponse", 512+len(o.Parts)*160)
-	if asked["ETag"] {
+	if requested["ETag"] {
 		x.Text("ETag", o.ETag) // only this operation returns it without quotes
 	}
-	if asked["Checksum"] && len(o.Checksums) > 0 {
+	if requested["Checksum"] && len(o.Checksums) > 0 {
 		x.Open("Checksum")
 		for _, c := range o.Checksums {
 			value := c.Value
@@ -49,7 +49,7 @@ func getObjectAttributes(r *request) (*response, error) {
 		x.Text("ChecksumType", o.Checksums[0].Type.String())
 		x.Close("Checksum")
 	}
-	if asked["ObjectParts"] && o.Multipart {
+	if requested["ObjectParts"] && o.Multipart {
 		x.Open("ObjectParts")
 		x.Int("PartsCount", int64(o.PartsCount))
 		// Amazon lists the parts only for objects with a composite checksum.
@@ -68,10 +68,10 @@ func getObjectAttributes(r *request) (*response, error) {
 		}
 		x.Close("ObjectParts")
 	}
-	if asked["StorageClass"] {
+	if requested["StorageClass"] {
 		x.Text("StorageClass", o.StorageClass)
 	}
-	if asked["ObjectSize"] {
+	if requested["ObjectSize"] {
 		x.Int("ObjectSize", o.Size)
 	}
 	resp := r.ok()
@@ -83,21 +83,21 @@ func getObjectAttributes(r *request) (*response, error) {
 }
 
 func parseAttributes(v string) (map[string]bool, error) {
-	asked := make(map[string]bool, 5)
+	requested := make(map[string]bool, 5)
 	for name := range strings.SplitSeq(v, ",") {
 		switch name = strings.TrimSpace(name); name {
 		case "":
 		case "ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize":
-			asked[name] = true
+			requested[name] = true
 		default:
 			return nil, s3err.Newf(s3err.InvalidArgument, "Invalid attribute name specified.").
 				With("ArgumentName", "x-amz-object-attributes").With("ArgumentValue", name)
 		}
 	}
-	if len(asked) == 0 {
+	if len(requested) == 0 {
 		return nil, s3err.Newf(s3err.InvalidRequest, "The x-amz-object-attributes header specifying the attributes to be retrieved is either missing or empty")
 	}
-	return asked, nil
+	return requested, nil
 }
 
 func (r *request) intHeader(name string, def int) (int, error) {

@@ -32,12 +32,12 @@ func (r *request) withKeepAlive(f func() (*response, error)) (*response, error) 
 		}()
 		ended <- o
 	}()
-	patience := time.NewTimer(r.srv.cfg.Limits.Patience)
-	defer patience.Stop()
+	keepAlive := time.NewTimer(r.srv.cfg.Limits.KeepAliveAfter)
+	defer keepAlive.Stop()
 	select {
 	case o := <-ended:
 		return o.resp, o.err
-	case <-patience.C:
+	case <-keepAlive.C:
 	}
 	resp := r.ok()
 	resp.slow = &slowBody{r: r, ended: ended, rest: []byte(s3xml.Header), beat: time.NewTicker(r.srv.cfg.Limits.Heartbeat)}

@@ -4,7 +4,7 @@ import "github.com/aureole-cloud/aureole/core/object"
 
 // logLifecycle adds a record for an action of a lifecycle rule to the log of its bucket. There was no request, so the
 // requester is AmazonS3, and of the fields about the request there is only the ID.
-func (s *Server) logLifecycle(a object.LifecycleAct) {
+func (s *Server) logLifecycle(a object.LifecycleAction) {
 	to := s.objects.Configs.LoggingOf(s.ctx, a.Bucket)
 	if to == nil {
 		return
@@ -34,7 +34,7 @@ func (s *Server) logLifecycle(a object.LifecycleAct) {
 
 // lifecycleOperation returns the operation that logs have for an action of a lifecycle rule. See
 // https://docs.aws.amazon.com/AmazonS3/latest/userguide/lifecycle-and-other-bucket-config.html
-func lifecycleOperation(a *object.LifecycleAct) string {
+func lifecycleOperation(a *object.LifecycleAction) string {
 	switch a.What {
 	case object.LifecycleMarked:
 		return "S3.CREATE.DELETEMARKER"

@@ -41,7 +41,7 @@ func listBuckets(r *request) (*response, error) {
 		return nil, noRegion // versity/versitygw#1923; but here a bucket may have a region of any name
 	}
 	// Responses have the region only if the request has parameters (reference of ListBuckets, BucketRegion).
-	asked := in.Max > 0 || in.After != "" || in.Prefix != "" || in.Region != ""
+	requested := in.Max > 0 || in.After != "" || in.Prefix != "" || in.Region != ""
 	x := s3xml.New("ListAllMyBucketsResult", 512+len(page.Buckets)*160)
 	x.Owner("Owner", r.who.CanonicalID, r.who.DisplayName)
 	x.Open("Buckets")
@@ -50,7 +50,7 @@ func listBuckets(r *request) (*response, error) {
 		x.Open("Bucket")
 		x.Text("Name", b.Name)
 		x.Time("CreationDate", b.Created)
-		if asked {
+		if requested {
 			x.Text("BucketRegion", r.srv.regionOf(b))
 		}
 		x.Text("BucketArn", bucketARN(b.Name))

@@ -108,8 +108,8 @@ func (r *request) listInput() (*object.ListInput, bool, error) {
 }
 
 func (r *request) encodingType() (url bool, err error) {
-	switch v, there := r.query.lookup("encoding-type"); {
-	case !there:
+	switch v, present := r.query.lookup("encoding-type"); {
+	case !present:
 		return false, nil
 	case strings.EqualFold(v, "url"):
 		return true, nil

@@ -62,11 +62,11 @@ func tieringConfig() configList {
 			days := map[string]int{}
 			for _, t := range tiers {
 				tier := t.Text("AccessTier")
-				least := 90
+				minimum := 90
 				if tier == "DEEP_ARCHIVE_ACCESS" {
-					least = 180
+					minimum = 180
 				}
-				if d := t.Int("Days"); d < least || d > 730 {
+				if d := t.Int("Days"); d < minimum || d > 730 {
 					return s3err.Argument("Days", t.Text("Days"), "'Days' for "+tier+" is outside the range that it may have")
 				}
 				if _, twice := days[tier]; twice {

@@ -91,7 +91,7 @@ func TestAbortWhenInitiated(t *testing.T) {
 	id := element(f.do("POST", "/bkt/k?uploads", "").body, "UploadId")
 	initiated, err := time.Parse(time.RFC3339, element(f.do("GET", "/bkt?uploads", "").body, "Initiated"))
 	must(t, err)
-	abort := func(when string) answer {
+	abort := func(when string) response {
 		return f.do("DELETE", "/bkt/k?uploadId="+id, "", "x-amz-if-match-initiated-time: "+when)
 	}
 	if a := abort("yesterday"); a.status != 400 || a.code() != "InvalidArgument" {

@@ -106,8 +106,8 @@ func (r *request) checkParams() error {
 	if r.level() == onObject && r.op.sub != "annotation" && r.query.has("annotationName") {
 		return s3err.Argument("ResourceType", "annotationName", "Unexpected query string parameter")
 	}
-	version, there := r.query.lookup("versionId")
-	if !there {
+	version, present := r.query.lookup("versionId")
+	if !present {
 		return nil
 	}
 	versioned := r.level() == onObject

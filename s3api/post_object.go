@@ -56,9 +56,9 @@ func postObject(r *request) (*response, error) {
 	body := &sizedFile{src: form.file, finish: form.finish}
 	if policy != nil {
 		in.MaxSize = min(policy.MaxSize, in.MaxSize)
-		body.least = policy.MinSize
+		body.minimum = policy.MinSize
 	}
-	body.most = in.MaxSize
+	body.limit = in.MaxSize
 	in.Body = body
 	res, err := r.srv.objects.Put(r.ctx, r.who, in)
 	if err != nil {
@@ -352,12 +352,12 @@ func (b *budgeted) Read(p []byte) (int, error) {
 // sizedFile is the file of a form. While it is read, its size is compared with the content-length-range of the policy. If it
 // is too short, it returns an error instead of io.EOF.
 type sizedFile struct {
-	src         io.Reader
-	n           int64
-	least, most int64
-	finish      func() error
-	ended       bool // finish was called, which must happen only once, even if Read is called again at the end
-	failed      error
+	src            io.Reader
+	n              int64
+	minimum, limit int64
+	finish         func() error
+	ended          bool // finish was called, which must happen only once, even if Read is called again at the end
+	failed         error
 }
 
 func (f *sizedFile) Read(p []byte) (int, error) {
@@ -367,13 +367,13 @@ func (f *sizedFile) Read(p []byte) (int, error) {
 	n, err := f.src.Read(p)
 	f.n += int64(n)
 	switch {
-	case f.n > f.most:
+	case f.n > f.limit:
 		f.failed = s3err.New(s3err.EntityTooLarge).With("ProposedSize", strconv.FormatInt(f.n, 10)).
-			With("MaxSizeAllowed", strconv.FormatInt(f.most, 10))
+			With("MaxSizeAllowed", strconv.FormatInt(f.limit, 10))
 		return 0, f.failed
-	case errors.Is(err, io.EOF) && f.n < f.least:
+	case errors.Is(err, io.EOF) && f.n < f.minimum:
 		f.failed = s3err.New(s3err.EntityTooSmall).With("ProposedSize", strconv.FormatInt(f.n, 10)).
-			With("MinSizeAllowed", strconv.FormatInt(f.least, 10))
+			With("MinSizeAllowed", strconv.FormatInt(f.minimum, 10))
 		return 0, f.failed
 	case errors.Is(err, io.EOF):
 		f.ended = true

@@ -96,7 +96,7 @@ func TestPostObject(t *testing.T) {
 	v4, v2 := base, base
 	v4.fields = append(append([][2]string{}, base.fields...), policyV4(soon, conditions)...)
 	v2.fields = append(append([][2]string{}, base.fields...), policyV2(soon, conditions)...)
-	send := func(m form, header ...string) answer {
+	send := func(m form, header ...string) response {
 		t.Helper()
 		body, contentType := m.encode(t)
 		return f.anonymous("POST", "/forms", body, append(header, contentType)...)

@@ -21,11 +21,11 @@ func TestCopyOntoItself(t *testing.T) {
 	for _, b := range []string{"plain", "sealed"} {
 		f.put(t, "/"+b+"/key", "body", "x-amz-meta-a: 1")
 	}
-	itself := func(b string, header ...string) answer {
+	itself := func(b string, header ...string) response {
 		return f.do("PUT", "/"+b+"/key", "", append(header, "x-amz-copy-source: "+b+"/key")...)
 	}
 	for name, c := range map[string]struct {
-		got  answer
+		got  response
 		code string
 	}{
 		"nothing changes":                {itself("plain"), "InvalidRequest"},
@@ -72,7 +72,7 @@ func TestCopyOntoItself(t *testing.T) {
 }
 
 // put sends a PUT that must succeed.
-func (f *fixture) put(t *testing.T, target, body string, header ...string) answer {
+func (f *fixture) put(t *testing.T, target, body string, header ...string) response {
 	t.Helper()
 	a := f.do("PUT", target, body, header...)
 	if a.status/100 != 2 {
@@ -88,10 +88,10 @@ func TestUploadOverDeleted(t *testing.T) {
 	f.bucket("unversioned")
 	f.bucket("versioned")
 	f.put(t, "/versioned?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
-	begin := func(target string) func() answer {
+	begin := func(target string) func() response {
 		id := element(f.do("POST", target+"?uploads", "").body, "UploadId")
 		etag := f.put(t, target+"?partNumber=1&uploadId="+id, "part").header.Get("ETag")
-		return func() answer {
+		return func() response {
 			return f.do("POST", target+"?uploadId="+id, fmt.Sprintf("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber>"+
 				"<ETag>%s</ETag></Part></CompleteMultipartUpload>", etag), "If-None-Match: *")
 		}
@@ -174,9 +174,9 @@ func TestChecksumOfCompletion(t *testing.T) {
 		return "The upload was created using the " + m + " checksum mode. The complete request must use the same checksum mode."
 	}
 	for name, c := range map[string]struct {
-		begun, sent   []string
-		listed        string // checksum of the part in the request body
-		code, message string
+		startedUpload, sent []string
+		listed              string // checksum of the part in the request body
+		code, message       string
 	}{
 		"composite":                       {[]string{"x-amz-checksum-algorithm: SHA256"}, []string{sha + whole + "-1"}, sum, "", ""},
 		"composite, without the count":    {[]string{"x-amz-checksum-algorithm: SHA256"}, []string{sha + whole}, sum, "", ""},
@@ -197,7 +197,7 @@ func TestChecksumOfCompletion(t *testing.T) {
 		"none asked, type":                {nil, []string{full}, "", "InvalidRequest", mode("null")},
 		"none asked, wrong":               {nil, []string{"x-amz-checksum-crc64nvme: AAAAAAAAAAA="}, "", "BadDigest", mismatch("crc64nvme")},
 	} {
-		id := element(f.do("POST", "/bkt/key?uploads", "", c.begun...).body, "UploadId")
+		id := element(f.do("POST", "/bkt/key?uploads", "", c.startedUpload...).body, "UploadId")
 		etag := f.put(t, "/bkt/key?partNumber=1&uploadId="+id, "part").header.Get("ETag")
 		if c.listed != "" {
 			c.listed = "<ChecksumSHA256>" + c.listed + "</ChecksumSHA256>"
@@ -222,7 +222,7 @@ func TestWords(t *testing.T) {
 	customer := customerKey("AES256", zeroKey, zeroKeyMD5)
 	other := md5Header("other")
 	for name, c := range map[string]struct {
-		got       answer
+		got       response
 		code      string
 		has, none []string
 	}{
@@ -263,18 +263,18 @@ func TestUploadWithCustomerKey(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	customer := customerKey("AES256", zeroKey, zeroKeyMD5)
-	for _, asked := range []bool{false, true} {
+	for _, requested := range []bool{false, true} {
 		header := customer
-		if asked {
+		if requested {
 			header = append([]string{"x-amz-checksum-algorithm: CRC64NVME"}, customer...)
 		}
 		id := element(f.do("POST", "/bkt/key?uploads", "", header...).body, "UploadId")
 		etag := f.put(t, "/bkt/key?partNumber=1&uploadId="+id, "part", customer...).header.Get("ETag")
-		complete := func(header ...string) answer {
+		complete := func(header ...string) response {
 			return f.do("POST", "/bkt/key?uploadId="+id, fmt.Sprintf("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>%s</ETag></Part></CompleteMultipartUpload>", etag), header...)
 		}
-		var a answer
-		if asked {
+		var a response
+		if requested {
 			if a = complete(); a.code() != "InvalidRequest" {
 				t.Errorf("without the key: %d %s", a.status, a.body)
 			}
@@ -282,12 +282,12 @@ func TestUploadWithCustomerKey(t *testing.T) {
 		} else {
 			a = complete()
 		}
-		if a.status != 200 || (element(a.body, "ChecksumCRC64NVME") != "") != asked {
-			t.Errorf("asked %v: %d %s", asked, a.status, a.body)
+		if a.status != 200 || (element(a.body, "ChecksumCRC64NVME") != "") != requested {
+			t.Errorf("asked %v: %d %s", requested, a.status, a.body)
 		}
 		h := f.do("GET", "/bkt/key", "", append([]string{"x-amz-checksum-mode: ENABLED"}, customer...)...)
-		if h.body != "part" || (h.header.Get("x-amz-checksum-crc64nvme") != "") != asked {
-			t.Errorf("asked %v: %q %v", asked, h.body, h.header)
+		if h.body != "part" || (h.header.Get("x-amz-checksum-crc64nvme") != "") != requested {
+			t.Errorf("asked %v: %q %v", requested, h.body, h.header)
 		}
 	}
 }

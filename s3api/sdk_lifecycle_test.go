@@ -180,7 +180,7 @@ func TestStorageClassesAndRestore(t *testing.T) {
 		t.Errorf("%+v %v", h, err)
 	}
 
-	restore := func(key, body string) answer { return f.do("POST", "/cold/"+key+"?restore", body) }
+	restore := func(key, body string) response { return f.do("POST", "/cold/"+key+"?restore", body) }
 	const twoDays = "<RestoreRequest><Days>2</Days><GlacierJobParameters><Tier>Bulk</Tier></GlacierJobParameters></RestoreRequest>"
 	for name, c := range map[string]struct {
 		key, body string
@@ -203,13 +203,13 @@ func TestStorageClassesAndRestore(t *testing.T) {
 	if a := restore("GLACIER", twoDays); a.status != 200 {
 		t.Errorf("%d %s", a.status, a.body)
 	}
-	asked := []types.OptionalObjectAttributes{types.OptionalObjectAttributesRestoreStatus}
-	l, err = c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b, Prefix: aws.String("GLACIER"), OptionalObjectAttributes: asked})
+	requested := []types.OptionalObjectAttributes{types.OptionalObjectAttributesRestoreStatus}
+	l, err = c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b, Prefix: aws.String("GLACIER"), OptionalObjectAttributes: requested})
 	must(t, err)
 	if len(l.Contents) != 2 || l.Contents[0].RestoreStatus == nil || l.Contents[0].RestoreStatus.RestoreExpiryDate == nil || l.Contents[1].RestoreStatus != nil {
 		t.Errorf("%+v", l.Contents)
 	}
-	if v, err := c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: b, Prefix: aws.String("GLACIER"), OptionalObjectAttributes: asked}); err != nil ||
+	if v, err := c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: b, Prefix: aws.String("GLACIER"), OptionalObjectAttributes: requested}); err != nil ||
 		len(v.Versions) != 2 || v.Versions[0].RestoreStatus == nil || aws.ToBool(v.Versions[0].RestoreStatus.IsRestoreInProgress) {
 		t.Errorf("%+v %v", v, err)
 	}

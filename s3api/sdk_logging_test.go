@@ -17,7 +17,7 @@ import (
 )
 
 // logsOf waits for log lines in objects with a prefix.
-func (f *fixture) logsOf(bucket, prefix string, least int) (keys, lines []string) {
+func (f *fixture) logsOf(bucket, prefix string, minimum int) (keys, lines []string) {
 	f.t.Helper()
 	c := f.client()
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(20 * time.Millisecond) {
@@ -33,7 +33,7 @@ func (f *fixture) logsOf(bucket, prefix string, least int) (keys, lines []string
 			keys = append(keys, *o.Key)
 			lines = append(lines, strings.Split(strings.TrimSuffix(string(data), "\n"), "\n")...)
 		}
-		if len(lines) >= least {
+		if len(lines) >= minimum {
 			return keys, lines
 		}
 		if time.Now().After(deadline) {

@@ -17,14 +17,14 @@ import (
 // TestSDKReplicaEncryption checks that replicas of objects with SSE-KMS are encrypted with the key of the rule, on this
 // server and on another one.
 func TestSDKReplicaEncryption(t *testing.T) {
-	here, there := start(t), start(t)
-	c, away := here.client(), there.client()
+	source, destination := start(t), start(t)
+	c, remoteClient := source.client(), destination.client()
 	ctx := context.Background()
-	src := here.versioned("src")
-	here.versioned("dst")
-	there.versioned("copies")
-	must(t, here.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + there.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
-	role := here.role(testAccount)
+	src := source.versioned("src")
+	source.versioned("dst")
+	destination.versioned("copies")
+	must(t, source.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
+	role := source.role(testAccount)
 	selected := &types.SourceSelectionCriteria{SseKmsEncryptedObjects: &types.SseKmsEncryptedObjects{Status: types.SseKmsEncryptedObjectsStatusEnabled}}
 	key := &types.EncryptionConfiguration{ReplicaKmsKeyID: aws.String("alias/aws/s3")}
 	put := func(criteria *types.SourceSelectionCriteria, encryption *types.EncryptionConfiguration) error {
@@ -51,7 +51,7 @@ func TestSDKReplicaEncryption(t *testing.T) {
 		must(t, err)
 		return h.ReplicationStatus == types.ReplicationStatusCompleted
 	})
-	for bucket, client := range map[string]*s3.Client{"dst": c, "copies": away} {
+	for bucket, client := range map[string]*s3.Client{"dst": c, "copies": remoteClient} {
 		got, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("k")})
 		must(t, err)
 		if text, err := io.ReadAll(got.Body); err != nil || string(text) != "secret" || got.ServerSideEncryption != types.ServerSideEncryptionAwsKms {

@@ -197,17 +197,17 @@ func TestReplicationWithoutAuthor(t *testing.T) {
 // TestTargetsOfAccounts checks that only the accounts of a target can use it, and that it stores the replicas of each
 // account separately.
 func TestTargetsOfAccounts(t *testing.T) {
-	here, there := start(t), start(t)
-	ctx, c, away := context.Background(), here.client(), there.client()
-	there.versioned("copies")
-	far := delivery.Target{Name: "far", Kind: delivery.S3, URL: "http://" + there.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret),
+	source, destination := start(t), start(t)
+	ctx, c, remoteClient := context.Background(), source.client(), destination.client()
+	destination.versioned("copies")
+	far := delivery.Target{Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret),
 		Accounts: []string{testAccount}}
-	must(t, here.targets.Put(ctx, far))
-	must(t, here.targets.Put(ctx, delivery.Target{Name: "hook", Kind: delivery.Webhook, URL: "http://127.0.0.1:1/", Accounts: []string{testAccount}}))
-	bob := here.party("bob")
-	here.role(testAccount)
-	here.role(bob.account)
-	mine, his := here.versioned("mine"), aws.String("his")
+	must(t, source.targets.Put(ctx, far))
+	must(t, source.targets.Put(ctx, delivery.Target{Name: "hook", Kind: delivery.Webhook, URL: "http://127.0.0.1:1/", Accounts: []string{testAccount}}))
+	bob := source.party("bob")
+	source.role(testAccount)
+	source.role(bob.account)
+	mine, his := source.versioned("mine"), aws.String("his")
 	for _, name := range []string{*his, "hers"} {
 		_, err := bob.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &name})
 		must(t, err)
@@ -221,7 +221,7 @@ func TestTargetsOfAccounts(t *testing.T) {
 	wantCode(t, "notifications to a target of another account", err, "InvalidArgument")
 
 	far.Accounts = []string{delivery.AllAccounts}
-	must(t, here.targets.Put(ctx, far))
+	must(t, source.targets.Put(ctx, far))
 	must(t, bob.replicate(*his, "far"))
 	for _, p := range []struct {
 		c      *s3.Client
@@ -229,27 +229,27 @@ func TestTargetsOfAccounts(t *testing.T) {
 		key    string
 		want   types.ReplicationStatus
 	}{{c, "mine", "k", "COMPLETED"}, {bob.Client, "his", "k", "COMPLETED"}, {c, "mine", bob.account + "/k", "FAILED"}} {
-		if got := here.replicated(p.c, p.bucket, p.key); got != p.want {
+		if got := source.replicated(p.c, p.bucket, p.key); got != p.want {
 			t.Errorf("%s/%s is %s, want %s", p.bucket, p.key, got, p.want)
 		}
 	}
-	there.wantKeys(away, "copies", bob.account+"/k", "k")
+	destination.wantKeys(remoteClient, "copies", bob.account+"/k", "k")
 
 	// A user who can only write to one bucket must not replace the replicas of other buckets of the account.
-	here.versioned("src")
-	here.user("sam", testAccount, onSrc)
-	here.replicateAs("sam", "src", "far")
-	if got := here.replicated(c, "src", "k"); got != "FAILED" {
+	source.versioned("src")
+	source.user("sam", testAccount, onSrc)
+	source.replicateAs("sam", "src", "far")
+	if got := source.replicated(c, "src", "k"); got != "FAILED" {
 		t.Errorf("to a target that the author may not write: %s", got)
 	}
-	here.grant("sam", onSrc+`,{"Effect":"Allow","Action":"s3:Replicate*","Resource":"arn:aws:s3:::far/src-*"}`)
-	if got := here.replicated(c, "src", "src-k"); got != "COMPLETED" {
+	source.grant("sam", onSrc+`,{"Effect":"Allow","Action":"s3:Replicate*","Resource":"arn:aws:s3:::far/src-*"}`)
+	if got := source.replicated(c, "src", "src-k"); got != "COMPLETED" {
 		t.Errorf("to a target that the author may write: %s", got)
 	}
-	there.wantKeys(away, "copies", bob.account+"/k", "k", "src-k")
+	destination.wantKeys(remoteClient, "copies", bob.account+"/k", "k", "src-k")
 
 	// After a target was deleted, its name must not refer to a new bucket with the same name.
-	must(t, here.targets.Delete(ctx, "far"))
+	must(t, source.targets.Delete(ctx, "far"))
 	_, err = bob.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("far")})
 	must(t, err)
 	_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: aws.String("far"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
@@ -257,12 +257,12 @@ func TestTargetsOfAccounts(t *testing.T) {
 	_, err = bob.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: aws.String("far"), Policy: aws.String(
 		`{"Statement":{"Effect":"Allow","Principal":"*","Action":["s3:ReplicateObject","s3:PutObject"],"Resource":"arn:aws:s3:::far/*"}}`)})
 	must(t, err)
-	if got := here.replicatedWithin(2*time.Second, c, "mine", "later"); got != "PENDING" {
+	if got := source.replicatedWithin(2*time.Second, c, "mine", "later"); got != "PENDING" {
 		t.Errorf("to a deleted target: %s", got)
 	}
-	here.wantKeys(bob.Client, "far")
+	source.wantKeys(bob.Client, "far")
 	// Pending replications continue when the target exists again.
-	must(t, here.targets.Put(ctx, far))
+	must(t, source.targets.Put(ctx, far))
 	eventually(t, "the version does not go on", func() bool {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: mine, Key: aws.String("later")})
 		must(t, err)
@@ -277,10 +277,10 @@ func TestTargetsOfAccounts(t *testing.T) {
 	}
 	allow("hers")
 	must(t, party{Client: c}.replicate(*mine, "hers"))
-	if got := here.replicated(c, "mine", "across"); got != "COMPLETED" {
+	if got := source.replicated(c, "mine", "across"); got != "COMPLETED" {
 		t.Errorf("to a bucket of another account that lets it in: %s", got)
 	}
-	here.versioned("next")
+	source.versioned("next")
 	must(t, party{Client: c}.replicate(*mine, "next"))
 	_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: aws.String("next")})
 	must(t, err)
@@ -289,10 +289,10 @@ func TestTargetsOfAccounts(t *testing.T) {
 	_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: aws.String("next"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
 	must(t, err)
 	allow("next")
-	if got := here.replicated(c, "mine", "sniped"); got != "FAILED" {
+	if got := source.replicated(c, "mine", "sniped"); got != "FAILED" {
 		t.Errorf("to a bucket that another account made anew: %s", got)
 	}
-	here.wantKeys(bob.Client, "next")
+	source.wantKeys(bob.Client, "next")
 }
 
 func (f *fixture) wantKeys(c *s3.Client, bucket string, want ...string) {

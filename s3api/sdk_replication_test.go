@@ -39,16 +39,16 @@ func eventually(t *testing.T, what string, ask func() bool) {
 
 // TestSDKReplication replicates to another server and to a bucket on the same server.
 func TestSDKReplication(t *testing.T) {
-	here, there := start(t), start(t)
-	c, away := here.client(), there.client()
+	source, destination := start(t), start(t)
+	c, remoteClient := source.client(), destination.client()
 	ctx := context.Background()
-	src, dst := here.versioned("src"), here.versioned("dst")
-	there.versioned("copies")
-	must(t, here.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + there.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
+	src, dst := source.versioned("src"), source.versioned("dst")
+	destination.versioned("copies")
+	must(t, source.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
 	if _, err := c.GetBucketReplication(ctx, &s3.GetBucketReplicationInput{Bucket: src}); errorCode(err) != "ReplicationConfigurationNotFoundError" {
 		t.Errorf("%v", err)
 	}
-	conf := &types.ReplicationConfiguration{Role: here.role(testAccount), Rules: []types.ReplicationRule{
+	conf := &types.ReplicationConfiguration{Role: source.role(testAccount), Rules: []types.ReplicationRule{
 		{ID: aws.String("near"), Status: types.ReplicationRuleStatusEnabled, Priority: aws.Int32(1), Filter: &types.ReplicationRuleFilter{},
 			DeleteMarkerReplication: &types.DeleteMarkerReplication{Status: types.DeleteMarkerReplicationStatusEnabled},
 			Destination: &types.Destination{Bucket: aws.String("arn:aws:s3:::dst"), Metrics: &types.Metrics{Status: types.MetricsStatusEnabled, EventThreshold: &types.ReplicationTimeValue{Minutes: aws.Int32(15)}},
@@ -78,7 +78,7 @@ func TestSDKReplication(t *testing.T) {
 			return c.GetObject(ctx, &s3.GetObjectInput{Bucket: dst, Key: aws.String("a/b c"), VersionId: put.VersionId})
 		},
 		"far": func() (*s3.GetObjectOutput, error) {
-			return away.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String("copies"), Key: aws.String("a/b c")})
+			return remoteClient.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String("copies"), Key: aws.String("a/b c")})
 		},
 	} {
 		g, err := get()
@@ -116,7 +116,7 @@ func TestSDKReplication(t *testing.T) {
 			return c.GetObject(ctx, &s3.GetObjectInput{Bucket: dst, Key: aws.String("a/parts"), PartNumber: aws.Int32(2*part - 1)})
 		},
 		"far": func(part int32) (*s3.GetObjectOutput, error) {
-			return away.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String("copies"), Key: aws.String("a/parts"), PartNumber: &part})
+			return remoteClient.GetObject(ctx, &s3.GetObjectInput{Bucket: aws.String("copies"), Key: aws.String("a/parts"), PartNumber: &part})
 		},
 	} {
 		for i, part := range parts {

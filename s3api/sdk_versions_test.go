@@ -124,8 +124,8 @@ func TestSDKVersions(t *testing.T) {
 	}
 }
 
-// TestDeleteMarkerAnswers checks the responses of all read operations for a delete marker.
-func TestDeleteMarkerAnswers(t *testing.T) {
+// TestDeleteMarkerResponses checks the responses of all read operations for a delete marker.
+func TestDeleteMarkerResponses(t *testing.T) {
 	f := start(t)
 	b := f.bucket("markers")
 	f.versioning(b, types.BucketVersioningStatusEnabled)

@@ -18,7 +18,7 @@ import (
 )
 
 // visit sends a request to the website with the given host name.
-func (f *fixture) visit(addr, method, host, target string, header ...string) answer {
+func (f *fixture) visit(addr, method, host, target string, header ...string) response {
 	f.t.Helper()
 	nc, err := net.Dial("tcp", addr)
 	must(f.t, err)

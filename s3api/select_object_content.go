@@ -47,7 +47,7 @@ func selectObjectContent(r *request) (*response, error) {
 		place.leave()
 		return nil, err
 	}
-	s := &selectStream{r: r, place: place, body: res.Body, progress: doc.RequestProgress.Enabled}
+	s := &selectStream{r: r, slot: place, body: res.Body, progress: doc.RequestProgress.Enabled}
 	if s.runner, err = s3select.NewRunner(statement, in, out, res.Body, func() error { return place.pause(r.ctx) }); err != nil {
 		s.Close()
 		return nil, selectFailure(err)

@@ -21,7 +21,7 @@ const (
 type selectStream struct {
 	r        *request
 	runner   *s3select.Runner
-	place    *selectPlace
+	slot     *selectSlot
 	body     object.Body
 	progress bool
 
@@ -46,16 +46,16 @@ func (s *selectStream) begin() error {
 func (s *selectStream) collect() (err error) {
 	defer s.r.srv.recovered(s.r, &err)
 	s.records = s.records[:0]
-	if err := s.place.begin(s.r.ctx); err != nil {
+	if err := s.slot.begin(s.r.ctx); err != nil {
 		return err
 	}
-	defer s.place.end()
+	defer s.slot.end()
 	until := time.Now().Add(selectBeat)
 	for len(s.records) < selectBatch {
-		if s.place.paused && time.Now().After(until) {
+		if s.slot.paused && time.Now().After(until) {
 			return nil
 		}
-		s.place.paused = false
+		s.slot.paused = false
 		if s.records, err = s.runner.Next(s.records); err != nil {
 			return err
 		}
@@ -123,6 +123,6 @@ func (s *selectStream) Read(p []byte) (int, error) {
 
 // Close stops the query. It is also called if the client has disconnected.
 func (s *selectStream) Close() error {
-	s.place.leave()
+	s.slot.leave()
 	return s.body.Close()
 }

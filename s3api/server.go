@@ -234,7 +234,7 @@ func (s *Server) serve(r *request) (*response, error) {
 	if v, ok := r.query.lookup("versionId"); ok && v == "" && r.key != "" {
 		return nil, s3err.Argument("versionId", v, "Version id cannot be the empty string")
 	}
-	r.noteEncryption()
+	r.recordEncryption()
 	if err := s.checkExpectedOwner(r, r.bucket, "x-amz-expected-bucket-owner"); err != nil {
 		return nil, err
 	}

@@ -101,7 +101,7 @@ var botocoreSubresources = []string{"accelerate", "acl", "cors", "defaultObjectA
 // Requests that Version 2 cannot sign safely are refused.
 func TestSignatureV2CannotBeWidened(t *testing.T) {
 	f := start(t)
-	refused := func(a answer) bool {
+	refused := func(a response) bool {
 		return a.code() == "SignatureDoesNotMatch" || a.code() == "InvalidRequest" && strings.Contains(a.body, "Please use AWS4-HMAC-SHA256")
 	}
 	query := func(op s3api.Row, escape bool) string {
@@ -132,7 +132,7 @@ func TestSignatureV2CannotBeWidened(t *testing.T) {
 		}
 		return "/"
 	}
-	send := func(op s3api.Row, signature string, escape bool) answer {
+	send := func(op s3api.Row, signature string, escape bool) response {
 		target := path(op) + "?" + query(op, escape) + "&" + signature
 		if op.OnControl || op.OnAccount {
 			return f.anonymous(op.Method, target, "", "x-amz-account-id: "+testAccount)
@@ -239,7 +239,7 @@ func reencode(s string) string {
 func TestHoistedHeaders(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
-	put := func(query, body string, header ...string) answer {
+	put := func(query, body string, header ...string) response {
 		t.Helper()
 		link := "/bkt/k?" + query
 		return f.anonymous("PUT", link+"&"+f.presignV4("PUT", link), body, header...)

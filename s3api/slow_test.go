@@ -18,10 +18,10 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestSlowAnswers sets a very short time after which the server sends white space to keep the connection open. Clients must
+// TestSlowResponsesAreKeptAlive sets a very short time after which the server sends white space to keep the connection open. Clients must
 // still find the result or the error of completions and copies in the body.
-func TestSlowAnswers(t *testing.T) {
-	f := start(t, func(c *s3api.Config) { c.Limits.Patience, c.Limits.Heartbeat = 1, time.Millisecond })
+func TestSlowResponsesAreKeptAlive(t *testing.T) {
+	f := start(t, func(c *s3api.Config) { c.Limits.KeepAliveAfter, c.Limits.Heartbeat = 1, time.Millisecond })
 	c := f.client()
 	ctx := context.Background()
 	bucket, key := f.bucket("slow"), aws.String("k")

@@ -32,7 +32,7 @@ func (o operations) Observe(e *awshttp.Event) {
 }
 
 // of returns the event of a request. Only one request may run at a time.
-func (o operations) of(a answer) awshttp.Event {
+func (o operations) of(a response) awshttp.Event {
 	for e := range o.events {
 		if e.RequestID == a.header.Get("x-amz-request-id") {
 			return e
@@ -83,7 +83,7 @@ func FuzzSignedQuery(f *testing.F) {
 			f.Add(kind, seed[0], seed[1])
 		}
 	}
-	ask := func(t *testing.T, target string) (answer, string) {
+	ask := func(t *testing.T, target string) (response, string) {
 		a := s.of(t).anonymous("GET", target, "")
 		return a, watch.of(a).Operation
 	}

@@ -88,7 +88,7 @@ func (r *request) serveWebsite() (*response, error) {
 		return resp, nil
 	}
 	e := r.explainKey(err, key)
-	if (e.Status == http.StatusNotFound || e.Status == http.StatusForbidden) && key == r.key && r.folder(key+"/"+w.Index) {
+	if (e.Status == http.StatusNotFound || e.Status == http.StatusForbidden) && key == r.key && r.hasIndexDocument(key+"/"+w.Index) {
 		resp := r.ok()
 		resp.status = http.StatusFound
 		resp.set("Location", "/"+string(appendPathEscaped(nil, key))+"/")
@@ -101,9 +101,9 @@ func (r *request) serveWebsite() (*response, error) {
 }
 
 // page returns the response with an object. If asked is set, the range and the conditions of the request apply.
-func (r *request) page(key string, asked bool) (*response, error) {
+func (r *request) page(key string, requested bool) (*response, error) {
 	in := object.GetInput{Bucket: r.bucket, Key: key}
-	if asked {
+	if requested {
 		if v := r.header("Range"); v != "" {
 			in.Range = parseRange(v)
 		}
@@ -117,7 +117,7 @@ func (r *request) page(key string, asked bool) (*response, error) {
 	if err != nil {
 		return nil, r.readFailure(err)
 	}
-	if to := res.Headers.WebsiteRedirect; to != "" && asked {
+	if to := res.Headers.WebsiteRedirect; to != "" && requested {
 		if res.Body != nil {
 			if err := res.Body.Close(); err != nil {
 				return nil, err
@@ -133,8 +133,8 @@ func (r *request) page(key string, asked bool) (*response, error) {
 	return resp, nil
 }
 
-// folder reports whether the index document with a key can be read.
-func (r *request) folder(key string) bool {
+// hasIndexDocument reports whether the index document with a key can be read.
+func (r *request) hasIndexDocument(key string) bool {
 	_, err := r.srv.objects.Head(r.ctx, r.who, &object.GetInput{Bucket: r.bucket, Key: key})
 	return err == nil
 }

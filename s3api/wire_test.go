@@ -173,7 +173,7 @@ func TestStreamingUploads(t *testing.T) {
 	unsigned := func(content, trailer string) string {
 		return fmt.Sprintf("%x\r\n%s\r\n0\r\n%s\r\n\r\n", len(content), content, trailer)
 	}
-	send := func(target string, body string, chunked bool, header ...string) answer {
+	send := func(target string, body string, chunked bool, header ...string) response {
 		t.Helper()
 		r := newRequest("PUT", target, body, header...)
 		r.payload = "STREAMING-UNSIGNED-PAYLOAD-TRAILER"

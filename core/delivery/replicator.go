@@ -50,24 +50,24 @@ func (r *Replicator) Knows(ctx context.Context, to replication.RemoteBucket) (bo
 	return err == nil && t.Kind == S3, err
 }
 
-// place is the location of a replica: a client, a bucket and a key.
-type place struct {
+// location says where a replica is: a client, a bucket and a key.
+type location struct {
 	client      *minio.Client
 	bucket, key string
 }
 
-// place returns the location of the replica of key. It fails if the account may not use the target.
-func (r *Replicator) place(ctx context.Context, to replication.RemoteBucket, key string) (place, error) {
+// location returns the location of the replica of key. It fails if the account may not use the target.
+func (r *Replicator) location(ctx context.Context, to replication.RemoteBucket, key string) (location, error) {
 	t, err := r.targets.of(ctx, to.Account, to.Name)
 	if err != nil {
-		return place{}, err
+		return location{}, err
 	}
 	if key, err = t.keyOf(to.Account, key); err != nil {
-		return place{}, err
+		return location{}, err
 	}
 	u, err := url.Parse(t.URL)
 	if err != nil {
-		return place{}, err
+		return location{}, err
 	}
 	region, bucket := t.Region, t.Bucket
 	if region == "" {
@@ -80,7 +80,7 @@ func (r *Replicator) place(ctx context.Context, to replication.RemoteBucket, key
 		Creds: credentials.NewStaticV4(t.AccessKey, t.Secret.Reveal(), ""), Secure: u.Scheme == "https", Region: region,
 		Transport: r.transport, BucketLookup: minio.BucketLookupAuto, MaxRetries: 1,
 	})
-	return place{c, bucket, key}, err
+	return location{c, bucket, key}, err
 }
 
 // partSize is the size of a part of a large replica, and so the memory that an upload needs. 10,000 such parts exceed the
@@ -92,7 +92,7 @@ const abortTime = 30 * time.Second
 
 // PutReplica uploads an object with its metadata and tags.
 func (r *Replicator) PutReplica(ctx context.Context, to replication.RemoteBucket, o *replication.Replica) error {
-	at, err := r.place(ctx, to, o.Key)
+	at, err := r.location(ctx, to, o.Key)
 	if err != nil {
 		return err
 	}
@@ -127,7 +127,7 @@ func (r *Replicator) PutReplica(ctx context.Context, to replication.RemoteBucket
 
 // putParts uploads an object with the part sizes of the original. So the replica has the ETag of the original, unless one
 // of the two is encrypted with a KMS key.
-func putParts(ctx context.Context, at place, o *replication.Replica, options minio.PutObjectOptions) (err error) {
+func putParts(ctx context.Context, at location, o *replication.Replica, options minio.PutObjectOptions) (err error) {
 	c := minio.Core{Client: at.client}
 	id, err := c.NewMultipartUpload(ctx, at.bucket, at.key, options)
 	if err != nil {
@@ -154,7 +154,7 @@ func putParts(ctx context.Context, at place, o *replication.Replica, options min
 
 // TagReplica replaces the tags of a replica.
 func (r *Replicator) TagReplica(ctx context.Context, to replication.RemoteBucket, key string, list []tagging.Tag) error {
-	at, err := r.place(ctx, to, key)
+	at, err := r.location(ctx, to, key)
 	if err != nil {
 		return err
 	}
@@ -176,7 +176,7 @@ func (r *Replicator) TagReplica(ctx context.Context, to replication.RemoteBucket
 // a PutObject and replace the object with the payload. So AnnotateReplica first lists annotations, to see whether the
 // server supports them.
 func (r *Replicator) AnnotateReplica(ctx context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64) error {
-	at, err := r.place(ctx, to, key)
+	at, err := r.location(ctx, to, key)
 	if err != nil {
 		return err
 	}
@@ -228,7 +228,7 @@ func annotationRefusal(status int, body []byte) error {
 
 // DeleteReplica deletes a replica. If the bucket has versioning, this makes a delete marker.
 func (r *Replicator) DeleteReplica(ctx context.Context, to replication.RemoteBucket, key string) error {
-	at, err := r.place(ctx, to, key)
+	at, err := r.location(ctx, to, key)
 	if err != nil {
 		return err
 	}
@@ -240,13 +240,13 @@ func refusal(err error) error {
 	if err == nil {
 		return nil
 	}
-	var answer minio.ErrorResponse
-	if errors.As(err, &answer) {
-		switch s := answer.StatusCode; {
-		case s == http.StatusRequestTimeout, s == http.StatusConflict, s == http.StatusTooManyRequests, strings.Contains(answer.Code, "Timeout"),
-			answer.Code == "SlowDown", answer.Code == "RequestTimeTooSkewed":
+	var response minio.ErrorResponse
+	if errors.As(err, &response) {
+		switch s := response.StatusCode; {
+		case s == http.StatusRequestTimeout, s == http.StatusConflict, s == http.StatusTooManyRequests, strings.Contains(response.Code, "Timeout"),
+			response.Code == "SlowDown", response.Code == "RequestTimeTooSkewed":
 		case s >= 400 && s < 500:
-			return fmt.Errorf("%w: %s: %s", replication.ErrRefused, answer.Code, answer.Message)
+			return fmt.Errorf("%w: %s: %s", replication.ErrRefused, response.Code, response.Message)
 		}
 	}
 	return err

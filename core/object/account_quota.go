@@ -23,18 +23,18 @@ type accountQuotas struct {
 
 	mu     sync.Mutex
 	limits map[string]Quota // nil when they must be read from the store
-	use    map[string]*accountUse
+	use    map[string]*accountUsage
 }
 
-type accountUse struct {
+type accountUsage struct {
 	mu   sync.Mutex
 	used Quota     // the last sum, plus what was admitted since
 	open Quota     // admitted, but not yet known to be committed or failed
 	at   time.Time // time of the last sum
 }
 
-// useAge is the age at which a sum is computed again.
-const useAge = 2 * time.Second
+// maxUsageAge is the age at which a sum is computed again.
+const maxUsageAge = 2 * time.Second
 
 func accountQuotaKey(account string) []byte { return append([]byte(rows.CtlQuota), account...) }
 
@@ -47,7 +47,7 @@ func (q *accountQuotas) changed() {
 }
 
 // accountLimit returns the quota of an account and its cached usage.
-func (s *QuotaService) accountLimit(ctx context.Context, account string) (Quota, *accountUse, error) {
+func (s *QuotaService) accountLimit(ctx context.Context, account string) (Quota, *accountUsage, error) {
 	q := &s.accounts
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -58,7 +58,7 @@ func (s *QuotaService) accountLimit(ctx context.Context, account string) (Quota,
 		}
 		q.limits = limits
 		if q.use == nil {
-			q.use = map[string]*accountUse{}
+			q.use = map[string]*accountUsage{}
 		}
 		q.any.Store(len(limits) > 0)
 	}
@@ -68,7 +68,7 @@ func (s *QuotaService) accountLimit(ctx context.Context, account string) (Quota,
 	}
 	u := q.use[account]
 	if u == nil {
-		u = &accountUse{}
+		u = &accountUsage{}
 		q.use[account] = u
 	}
 	return l, u, nil
@@ -78,11 +78,11 @@ func (s *QuotaService) accountLimit(ctx context.Context, account string) (Quota,
 // of the commit.
 func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g growth) (done func(ok bool), err error) {
 	if !s.accounts.any.Load() {
-		return settled, nil
+		return nothingReserved, nil
 	}
 	l, u, err := s.accountLimit(ctx, account)
 	if err != nil || u == nil {
-		return settled, err
+		return nothingReserved, err
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -91,16 +91,16 @@ func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g g
 		return (l.Objects == 0 || objects == 0 || u.used.Objects+objects <= l.Objects) &&
 			(l.Bytes == 0 || grown == 0 || u.used.Bytes+grown <= l.Bytes)
 	}
-	if time.Since(u.at) > useAge || !fits() {
+	if time.Since(u.at) > maxUsageAge || !fits() {
 		// The lock keeps other growth out until the sum is complete. Growth that is being committed now may be missing in
 		// the sum, so it is added. If the sum has it already, it counts twice until the next sum.
-		begun := time.Now()
-		used, err := s.accountUse(ctx, account)
+		started := time.Now()
+		used, err := s.sumAccountUsage(ctx, account)
 		if err != nil {
 			return nil, err
 		}
 		u.used = Quota{Objects: used.Objects + u.open.Objects, Bytes: used.Bytes + u.open.Bytes}
-		u.at = begun
+		u.at = started
 	}
 	if !fits() {
 		return nil, quotaExceeded("account " + account)
@@ -121,8 +121,8 @@ func (s *QuotaService) reserveInAccount(ctx context.Context, account string, g g
 	}, nil
 }
 
-// accountUse returns the sum of what the buckets of an account hold.
-func (s *QuotaService) accountUse(ctx context.Context, account string) (Quota, error) {
+// sumAccountUsage returns the sum of what the buckets of an account hold.
+func (s *QuotaService) sumAccountUsage(ctx context.Context, account string) (Quota, error) {
 	names, err := s.catalog.bucketNames(ctx, rows.AccountPrefix(account))
 	if err != nil {
 		return Quota{}, err
@@ -182,14 +182,14 @@ func (s *QuotaService) setAccountQuota(ctx context.Context, account string, q Qu
 }
 
 // AccountQuota returns the quota of an account and what its buckets hold.
-func (s *QuotaService) AccountQuota(ctx context.Context, account string) (QuotaUse, error) {
+func (s *QuotaService) AccountQuota(ctx context.Context, account string) (QuotaUsage, error) {
 	limits, err := s.readAccountQuotas(ctx)
 	var used Quota
 	if err == nil {
-		used, err = s.accountUse(ctx, account)
+		used, err = s.sumAccountUsage(ctx, account)
 	}
 	if err != nil {
-		return QuotaUse{}, failed("object.AccountQuota", account, err)
+		return QuotaUsage{}, failed("object.AccountQuota", account, err)
 	}
-	return QuotaUse{Quota: limits[account], Account: account, Used: used}, nil
+	return QuotaUsage{Quota: limits[account], Account: account, Used: used}, nil
 }

@@ -107,7 +107,7 @@ func (az *authorizer) writeGranted(ctx context.Context, who *iam.Principal, b *b
 	if b.ownedByRoot(who) || az.dialect.WriteGrantReplaces {
 		return true, nil
 	}
-	ends := q.ends
+	ends := q.replacedOwner
 	if ends == "" {
 		if q.action == actAbortUpload || q.action == actListParts {
 			return true, nil // the owner of the upload is checked when the upload is found
@@ -146,7 +146,7 @@ func (tx *keyTx) mayReplace(who *iam.Principal, action string, r *record) error 
 	if who == nil || r == nil || r.Is(rows.FlagMarker) || !tx.b.settings.ownership.aclsEnabled() || tx.b.ownedByRoot(who) {
 		return nil
 	}
-	return tx.writer.access.allowed(tx.ctx, who, tx.b, accessRequest{action: action, key: tx.key, ends: tx.b.accountOwning(r)})
+	return tx.writer.access.allowed(tx.ctx, who, tx.b, accessRequest{action: action, key: tx.key, replacedOwner: tx.b.accountOwning(r)})
 }
 
 // uploadFor returns an upload if the principal may do action to it. A principal that may write only because of the bucket's
@@ -156,9 +156,9 @@ func (az *authorizer) uploadFor(ctx context.Context, who *iam.Principal, action 
 	if err != nil || !b.settings.ownership.aclsEnabled() || b.ownedByRoot(who) {
 		return u, err
 	}
-	begunBy := u.Initiator
-	if begunBy == "" {
-		begunBy = anonymousAccount
+	initiator := u.Initiator
+	if initiator == "" {
+		initiator = anonymousAccount
 	}
-	return u, az.allowed(ctx, who, b, accessRequest{action: action, key: key, ends: begunBy})
+	return u, az.allowed(ctx, who, b, accessRequest{action: action, key: key, replacedOwner: initiator})
 }

@@ -47,7 +47,7 @@ func (s *Service) putObjectACL(ctx context.Context, who *iam.Principal, bucket, 
 		return "", err
 	}
 	if b.settings.ownership.aclsEnabled() {
-		var outer string
+		var changedVersion string
 		err = s.writer.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
 			if err := s.access.allowed(ctx, who, tx.b, q); err != nil { // the object may have changed since the first check
 				return err
@@ -59,11 +59,11 @@ func (s *Service) putObjectACL(ctx context.Context, who *iam.Principal, bucket, 
 			if err := b.settings.blockPublic(b.Name, l); err != nil {
 				return err
 			}
-			outer, f.Detail.ACL = f.versionID(tx.b.Versioning), l.encode()
+			changedVersion, f.Detail.ACL = f.versionID(tx.b.Versioning), l.encode()
 			tx.emit(eventCause{bucketconfig.EventACL, who}, f.record)
 			return nil
 		})
-		return outer, err
+		return changedVersion, err
 	}
 	f, err := s.index.findObject(ctx, b, key, version)
 	if err != nil {

@@ -46,8 +46,8 @@ func (bs *bodyStore) ingestAnnotation(ctx context.Context, b *bucket, key string
 		a.Flags |= rows.FlagEncrypted
 		a.Detail.Enc = uint8(method)
 	}
-	note := rows.BackRef{Annotation: true, Bucket: b.ID, Key: key, WriteID: a.ID, Upload: set}
-	in, err := bs.ingest(ctx, src, &blobPlacer{bucket: b.ID, key: key, id: a.ID, owner: note.Encode()})
+	backRef := rows.BackRef{Annotation: true, Bucket: b.ID, Key: key, WriteID: a.ID, Upload: set}
+	in, err := bs.ingest(ctx, src, &blobPlacer{bucket: b.ID, key: key, id: a.ID, owner: backRef.Encode()})
 	if err != nil {
 		return err
 	}

@@ -374,7 +374,7 @@ func TestAnnotationsAreReplicated(t *testing.T) {
 // cause notifications.
 func TestAnnotationsExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := &post{}
+		p := &publisher{}
 		w := newWorld(t, func(c *object.Config) {
 			smallBlobs(c)
 			c.Publisher, c.LifecycleDay = p, testDay
@@ -387,7 +387,7 @@ func TestAnnotationsExpire(t *testing.T) {
 				w.annotate("bkt", key, "", fmt.Sprint("n", n), words(800*n+5))
 			}
 		}
-		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
+		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
 		if r := w.pass(); r.Expired != 5 {
 			t.Errorf("%+v", r)
 		}
@@ -398,12 +398,12 @@ func TestAnnotationsExpire(t *testing.T) {
 			t.Errorf("%d blobs left", left)
 		}
 
-		told, p := notifyWorld(t)
-		told.bucket("bkt")
-		must(t, told.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
-		told.put("bkt", "k", []byte("x"))
-		told.annotate("bkt", "k", "", "n", "x")
-		_, err := told.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
+		notifying, p := notifyWorld(t)
+		notifying.bucket("bkt")
+		must(t, notifying.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
+		notifying.put("bkt", "k", []byte("x"))
+		notifying.annotate("bkt", "k", "", "n", "x")
+		_, err := notifying.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
 		must(t, err)
 		if got := p.wait(t, 3); !strings.Contains(got[1], "ObjectAnnotation:Put") || !strings.Contains(got[2], "ObjectAnnotation:Delete") {
 			t.Errorf("%q", got)

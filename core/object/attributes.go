@@ -26,12 +26,12 @@ func (s *Service) attributes(ctx context.Context, who *iam.Principal, bucketName
 	if err := s.access.allowVersion(ctx, who, byVersion(version, actGetObjectAttributes, actGetVersionAttributes), b, key, version); err != nil {
 		return nil, err
 	}
-	var wrong error
+	var requestErr error
 	if max < 0 || marker < 0 {
-		wrong = invalidArgument("Argument max-parts and part-number-marker must be integers between 0 and 2147483647")
+		requestErr = invalidArgument("Argument max-parts and part-number-marker must be integers between 0 and 2147483647")
 	}
 	for moves := 0; ; moves++ {
-		b, f, err := s.access.authorizeObject(ctx, who, bucketName, q, wrong)
+		b, f, err := s.access.authorizeObject(ctx, who, bucketName, q, requestErr)
 		if err != nil {
 			return nil, err
 		}

@@ -86,16 +86,16 @@ type authorizer struct {
 
 // accessRequest asks whether a principal may do something to a bucket or to a key in it.
 type accessRequest struct {
-	action, key string
-	version     string              // of the key; "" if the question is not about a specific version
-	owner       string              // account that owns the object, if it is known and is not the bucket's
-	ends        string              // account that owns what the action would replace or delete, if known
-	context     map[string][]string // condition keys that only the operation knows
+	action, key   string
+	version       string              // of the key; "" if the question is not about a specific version
+	owner         string              // account that owns the object, if it is known and is not the bucket's
+	replacedOwner string              // account that owns what the action would replace or delete, if known
+	context       map[string][]string // condition keys that only the operation knows
 
 	// The version of the key whose access control list or tags the answer depends on.
-	looked, torn bool
-	seen         rows.VersionID // zero if there was none
-	later        *accessRequest // the same question, as completed for the policies of the user
+	readVersion, versionChanged bool
+	observedVersion             rows.VersionID // zero if there was none
+	forUser                     *accessRequest // the same question, as completed for the policies of the user
 }
 
 // find returns the version that a question is about.
@@ -105,15 +105,15 @@ func (q *accessRequest) find(ctx context.Context, ix *index, b *bucket) (found, 
 	if err == nil {
 		id = f.ID
 	}
-	q.torn = q.torn || q.looked && q.seen != id
-	q.looked, q.seen = true, id
+	q.versionChanged = q.versionChanged || q.readVersion && q.observedVersion != id
+	q.readVersion, q.observedVersion = true, id
 	return f, err
 }
 
 // appliesTo reports whether the answer is valid for f: it depends on no version, or on this one.
 func (q *accessRequest) appliesTo(f found) bool {
-	for ; q != nil; q = q.later {
-		if q.looked && (q.torn || q.seen != f.ID) {
+	for ; q != nil; q = q.forUser {
+		if q.readVersion && (q.versionChanged || q.observedVersion != f.ID) {
 			return false
 		}
 	}
@@ -207,7 +207,7 @@ func (az *authorizer) completeContext(ctx context.Context, who *iam.Principal, b
 			}
 		case user:
 			requested := *q // a copy, so that only questions of users escape to the heap
-			q.later = &requested
+			q.forUser = &requested
 			r.Existing = func() (map[string][]string, error) { return az.withTags(ctx, b, &requested) }
 		}
 	}
@@ -238,9 +238,9 @@ func (az *authorizer) authorizeBucketFor(ctx context.Context, who *iam.Principal
 }
 
 // authorizeObject is authorizeBucketFor for operations on an object, which it also returns. It returns the object that was
-// authorized, even if it is replaced at the same time by one that the principal may not use. wrong is an error that the
+// authorized, even if it is replaced at the same time by one that the principal may not use. requestErr is an error that the
 // caller found in the request, or nil. It is returned only if the principal is allowed to make the request.
-func (az *authorizer) authorizeObject(ctx context.Context, who *iam.Principal, name string, q accessRequest, wrong error) (*bucket, found, error) {
+func (az *authorizer) authorizeObject(ctx context.Context, who *iam.Principal, name string, q accessRequest, requestErr error) (*bucket, found, error) {
 	for range maxMoves {
 		requested := q
 		b, err := az.authorizeAccess(ctx, who, name, &requested)
@@ -248,7 +248,7 @@ func (az *authorizer) authorizeObject(ctx context.Context, who *iam.Principal, n
 			err = checkKey(q.key)
 		}
 		if err == nil {
-			err = wrong
+			err = requestErr
 		}
 		if err != nil {
 			return nil, found{}, err

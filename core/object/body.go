@@ -126,7 +126,7 @@ type blobBody struct {
 // readAhead is the minimum that is read from a blob at once. It is the size of the blocks that have checksums.
 const readAhead = 64 << 10
 
-var readRooms = sync.Pool{New: func() any { return new([readAhead]byte) }}
+var readBuffers = sync.Pool{New: func() any { return new([readAhead]byte) }}
 
 // begin reads and verifies the first block. So an error in it is reported before the response begins. Damage in later blocks
 // can only cut the response short.
@@ -143,7 +143,7 @@ func (b *blobBody) begin() error {
 // block, so that the next read does not have to verify the block again.
 func (b *blobBody) readBlock() (int, error) {
 	if b.buffer == nil {
-		b.buffer = readRooms.Get().(*[readAhead]byte)
+		b.buffer = readBuffers.Get().(*[readAhead]byte)
 	}
 	n, err := b.cur.ReadAt(b.buffer[:min(readAhead-b.curOff%readAhead, b.curLeft)], b.curOff)
 	if n == 0 && err != nil {
@@ -285,7 +285,7 @@ func (b *blobBody) failed(err error) error { return failed("object.Get", b.reade
 
 func (b *blobBody) release() {
 	if b.buffer != nil {
-		readRooms.Put(b.buffer)
+		readBuffers.Put(b.buffer)
 	}
 	b.buffer, b.buf = nil, nil
 }

@@ -92,7 +92,7 @@ func (s *ConfigService) putBucketEncryption(ctx context.Context, who *iam.Princi
 	case e.Method != EncryptNone && s.kms == nil:
 		return errs.New(errs.NotImplemented, "", "There is no key service")
 	}
-	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitToBucket(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		setBucketEncryption(p, e)
 		batch.Put(b.stateRow, rows.Encode(p))

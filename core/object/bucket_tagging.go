@@ -76,7 +76,7 @@ func (s *BucketService) ResourceTags(ctx context.Context, who iam.Principal, buc
 // TagResource adds tags to a bucket. Tags with the same key are replaced.
 func (s *BucketService) TagResource(ctx context.Context, who iam.Principal, bucket string, tags []tagging.Tag) error {
 	q := accessRequest{action: actTagResource, context: tagContext(tags, nil)}
-	err := s.amendBucketTags(ctx, &who, bucket, q, func(now []tagging.Tag) ([]tagging.Tag, error) {
+	err := s.updateBucketTags(ctx, &who, bucket, q, func(now []tagging.Tag) ([]tagging.Tag, error) {
 		if err := checkTags(s.dialect, tags, tagging.MaxOfBucket); err != nil {
 			return nil, err
 		}
@@ -96,13 +96,13 @@ func (s *BucketService) TagResource(ctx context.Context, who iam.Principal, buck
 // UntagResource removes tags of a bucket by their keys. Keys that the bucket does not have are ignored.
 func (s *BucketService) UntagResource(ctx context.Context, who iam.Principal, bucket string, names []string) error {
 	q := accessRequest{action: actUntagResource, context: tagContext(nil, names)}
-	err := s.amendBucketTags(ctx, &who, bucket, q, func(now []tagging.Tag) ([]tagging.Tag, error) {
+	err := s.updateBucketTags(ctx, &who, bucket, q, func(now []tagging.Tag) ([]tagging.Tag, error) {
 		return slices.DeleteFunc(now, func(t tagging.Tag) bool { return slices.Contains(names, t.Key) }), nil
 	})
 	return failed("object.UntagResource", bucket, err)
 }
 
-func (s *BucketService) amendBucketTags(ctx context.Context, who *iam.Principal, name string, q accessRequest, fn func([]tagging.Tag) ([]tagging.Tag, error)) error {
+func (s *BucketService) updateBucketTags(ctx context.Context, who *iam.Principal, name string, q accessRequest, fn func([]tagging.Tag) ([]tagging.Tag, error)) error {
 	b, err := s.access.authorizeBucketFor(ctx, who, name, q)
 	if err != nil {
 		return err

@@ -94,14 +94,14 @@ func (ct *catalog) readBucketByName(ctx context.Context, name string) (*bucket, 
 
 // readBucketState reads the bucket state row and returns the complete state of a bucket. A bucket without that row is being
 // created or deleted, and does not exist for callers.
-func (ct *catalog) readBucketState(ctx context.Context, outer Bucket, st *bucketConfigs) (*bucket, error) {
+func (ct *catalog) readBucketState(ctx context.Context, named Bucket, st *bucketConfigs) (*bucket, error) {
 	b := &bucket{
-		Bucket: outer, shards: ct.shards.Bucket(outer.ID), stateRow: rows.BucketStateKey(outer.ID),
-		versions: rows.CounterKey(outer.ID, rows.CntVersions), bytes: rows.CounterKey(outer.ID, rows.CntBytes), settings: st,
+		Bucket: named, shards: ct.shards.Bucket(named.ID), stateRow: rows.BucketStateKey(named.ID),
+		versions: rows.CounterKey(named.ID, rows.CntVersions), bytes: rows.CounterKey(named.ID, rows.CntBytes), settings: st,
 	}
 	v, err := ct.kv.Get(ctx, b.shards.Home(), b.stateRow)
 	if errors.Is(err, kv.ErrNotFound) {
-		return nil, noSuchBucket(outer.Name)
+		return nil, noSuchBucket(named.Name)
 	} else if err != nil {
 		return nil, err
 	}
@@ -267,9 +267,9 @@ func (ct *catalog) accountAccess(ctx context.Context, account string) (bucketcon
 	return readAccountAccess(view, account)
 }
 
-// commitIn calls build and commits its batch to a shard of b, on the condition that the bucket state has not changed. After a
-// conflict commitIn tries again with the current state, so build may run several times.
-func (ct *catalog) commitIn(ctx context.Context, b *bucket, shard kv.Shard, build func(b *bucket, batch *kv.Batch) error) error {
+// commitToBucket calls build and commits its batch to a shard of b, on the condition that the bucket state has not changed. After a
+// conflict it tries again with the current state, so build may run several times.
+func (ct *catalog) commitToBucket(ctx context.Context, b *bucket, shard kv.Shard, build func(b *bucket, batch *kv.Batch) error) error {
 	for conflicts := 0; ; conflicts++ {
 		var batch kv.Batch
 		if err := build(b, &batch); err != nil {
@@ -323,7 +323,7 @@ func (ct *catalog) writeBucketConfig(ctx context.Context, b *bucket, k BucketCon
 			batch.Put(configKey(b.Name, k), encodeConfig(b.ID, data))
 		}
 		if k == ConfigLifecycle {
-			noteLifecycle(batch, b, data != nil)
+			resetLifecyclePass(batch, b, data != nil)
 		}
 		return nil
 	})

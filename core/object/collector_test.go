@@ -93,9 +93,9 @@ func TestCollectorWaitsForWriters(t *testing.T) {
 	})
 }
 
-// TestGraceProtects checks that the blobs of a replaced version are kept for the grace period, because readers may be about
+// TestGracePeriodKeepsBlobs checks that the blobs of a replaced version are kept for the grace period, because readers may be about
 // to open them.
-func TestGraceProtects(t *testing.T) {
+func TestGracePeriodKeepsBlobs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, smallBlobs, func(c *object.Config) { c.Grace = time.Hour })
 		w.bucket("bkt")
@@ -111,7 +111,7 @@ func TestGraceProtects(t *testing.T) {
 		if len(entries) != 1 || len(entries[0].Refs) != 3 {
 			t.Errorf("due: %v", entries)
 		}
-		live, err := w.Collector.Live(ctx, ownerNote(t, w, entries[0].Refs[0]), entries[0].Refs[0])
+		live, err := w.Collector.Live(ctx, backRefOf(t, w, entries[0].Refs[0]), entries[0].Refs[0])
 		if err != nil || !live {
 			t.Errorf("disowned at first sight: %v %v", live, err)
 		}

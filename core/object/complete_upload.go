@@ -331,9 +331,9 @@ func (s *UploadService) completedBefore(ctx context.Context, b *bucket, in *Comp
 	if !bytes.Equal(done.Parts, in.digest()) {
 		return nil, nil
 	}
-	var made rows.VersionID
-	copy(made[:], done.ID)
-	f, err := s.index.find(ctx, b, in.Key, made.String())
+	var versionID rows.VersionID
+	copy(versionID[:], done.ID)
+	f, err := s.index.find(ctx, b, in.Key, versionID.String())
 	if err != nil {
 		return nil, err
 	}

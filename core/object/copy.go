@@ -40,7 +40,7 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
 		return nil, err
 	}
-	made, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
+	ownership, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
 	if err != nil {
 		return nil, err
 	}
@@ -62,7 +62,7 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 	if err != nil {
 		return nil, err
 	}
-	rec := &record{Version: rows.Version{Class: class, Owner: made.owner}, defaultClass: in.StorageClass == "", requestedLock: in.Lock, cause: eventCause{bucketconfig.EventCopy, who}}
+	rec := &record{Version: rows.Version{Class: class, Owner: ownership.owner}, defaultClass: in.StorageClass == "", requestedLock: in.Lock, cause: eventCause{bucketconfig.EventCopy, who}}
 	headers, meta, tags := in.Headers, in.Metadata, in.Tags
 	if !in.ReplaceMetadata {
 		headers, meta = src.f.Detail.Headers, metadataOf(&src.f.Detail)
@@ -72,7 +72,7 @@ func (s *Service) copy(ctx context.Context, who *iam.Principal, in *CopyInput) (
 		tags = tagging.FromPairs(src.f.Detail.Tags)
 	}
 	setMetadata(&rec.Detail, headers, meta, tags)
-	rec.Detail.ACL = made.acl
+	rec.Detail.ACL = ownership.acl
 	annotations, err := s.copyAnnotations(ctx, who, in, src, b, rec, env)
 	if err != nil {
 		return nil, err

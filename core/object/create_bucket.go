@@ -301,11 +301,11 @@ func (s *BucketService) makeBucketState(ctx context.Context, name string, id row
 	return err
 }
 
-func (s *BucketService) nameBucket(ctx context.Context, name string, intended kv.Index, rec *rows.Bucket, docs map[BucketConfig][]byte) error {
+func (s *BucketService) nameBucket(ctx context.Context, name string, intent kv.Index, rec *rows.Bucket, docs map[BucketConfig][]byte) error {
 	data := rows.Encode(rec)
 	var b kv.Batch
 	b.IfAbsent(rows.NameKey(name))
-	b.IfRevision(rows.IntentKey(name), intended)
+	b.IfRevision(rows.IntentKey(name), intent)
 	b.IfCounterAtMost(rows.AccountCountKey(rec.Account), int64(s.maxBuckets))
 	b.Put(rows.NameKey(name), data)
 	b.Put(rows.AccountKey(rec.Account, name), data)
@@ -318,7 +318,7 @@ func (s *BucketService) nameBucket(ctx context.Context, name string, intended kv
 	}
 	_, err := s.kv.Commit(ctx, kv.Control, &b)
 	if errors.Is(err, kv.ErrConditionFailed) {
-		if err := s.checkIntent(ctx, name, intended); err != nil {
+		if err := s.checkIntent(ctx, name, intent); err != nil {
 			return err
 		}
 		return errs.New(errs.Limit, TooManyBuckets, "You have attempted to create more buckets than allowed").On(name)

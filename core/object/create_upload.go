@@ -58,7 +58,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
 		return nil, err
 	}
-	made, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
+	ownership, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
 	if err != nil {
 		return nil, err
 	}
@@ -67,7 +67,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 	u.Initiator, u.InitiatorID, u.InitiatorName = who.AccountID, who.CanonicalID, who.DisplayName
 	setMetadata(&u.Detail, in.Headers, in.Metadata, in.Tags)
 	setLock(&u.Detail, in.Lock)
-	u.Owner, u.Detail.ACL = made.owner, made.acl
+	u.Owner, u.Detail.ACL = ownership.owner, ownership.acl
 	algorithm, typ, err := uploadChecksum(in.ChecksumAlgorithm, in.ChecksumType)
 	if err != nil {
 		return nil, err
@@ -88,7 +88,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		u.id = rows.NewVersionID(time.Now(), tx.cur.ID)
 	}
 	then := b.Encryption
-	err = s.catalog.commitIn(ctx, b, b.shards.Of(in.Key), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitToBucket(ctx, b, b.shards.Of(in.Key), func(b *bucket, batch *kv.Batch) error {
 		if err := env.checkUnchanged(then, b.Encryption); err != nil {
 			return err
 		}

@@ -44,7 +44,7 @@ func (s *ConfigService) putDefaultStorageClass(ctx context.Context, who *iam.Pri
 	if err != nil {
 		return err
 	}
-	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitToBucket(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		p.Class = number
 		batch.Put(b.stateRow, rows.Encode(p))

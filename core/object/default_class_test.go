@@ -19,7 +19,7 @@ func TestDefaultStorageClass(t *testing.T) {
 	w.bucket("bkt")
 	w.bucket("plain")
 	w.put("plain", "cold", []byte("x"))
-	begun := w.begin("before", func(*object.CreateUploadInput) {})
+	started := w.begin("before", func(*object.CreateUploadInput) {})
 	must(t, w.Configs.PutDefaultStorageClass(ctx, alice, "bkt", "INTELLIGENT_TIERING"))
 	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
@@ -43,7 +43,7 @@ func TestDefaultStorageClass(t *testing.T) {
 		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: key, UploadID: id, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
 		must(t, err)
 	}
-	complete("before", begun)
+	complete("before", started)
 	complete("parts", w.begin("parts", func(*object.CreateUploadInput) {}))
 	for _, e := range w.list(object.ListInput{Bucket: "bkt", MaxKeys: 100}).Entries {
 		want := "INTELLIGENT_TIERING"

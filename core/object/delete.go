@@ -54,7 +54,7 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 		if in.BypassGovernance {
 			tx.bypass = who
 		}
-		tx.ends, tx.marks = eventCause{bucketconfig.EventDelete, who}, eventCause{bucketconfig.EventMarker, who}
+		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventDelete, who}, eventCause{bucketconfig.EventMarker, who}
 		if in.VersionID == "" {
 			return tx.deleteCurrent(&res, in.Conditions)
 		}
@@ -78,13 +78,13 @@ func (tx *keyTx) deleteCurrent(res *DeleteResult, cond WriteConditions) error {
 		if tx.cur == nil {
 			return errNoChange
 		}
-		if err := tx.mayReplace(tx.ends.who, actDeleteObject, tx.cur); err != nil {
+		if err := tx.mayReplace(tx.deleteCause.who, actDeleteObject, tx.cur); err != nil {
 			return err
 		}
-		tx.emit(tx.ends, tx.cur)
+		tx.emit(tx.deleteCause, tx.cur)
 		return tx.remove()
 	}
-	marker := &record{Version: rows.Version{Flags: rows.FlagMarker}, cause: tx.marks}
+	marker := &record{Version: rows.Version{Flags: rows.FlagMarker}, cause: tx.markerCause}
 	tx.assignVersionID(marker, rows.NewVersionID(tx.now, rows.VersionID{}))
 	if err := tx.write(marker); err != nil {
 		return err
@@ -102,7 +102,7 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 			return err
 		}
 		res.DeleteMarker = tx.cur.Is(rows.FlagMarker)
-		tx.emit(tx.ends, tx.cur)
+		tx.emit(tx.deleteCause, tx.cur)
 		return tx.remove()
 	}
 	if version == rows.NullVersion && tx.cur != nil {
@@ -115,7 +115,7 @@ func (tx *keyTx) deleteVersion(res *DeleteResult, version string, want rows.Vers
 		}
 		if found {
 			res.DeleteMarker = r.Is(rows.FlagMarker)
-			tx.emit(tx.ends, r)
+			tx.emit(tx.deleteCause, r)
 			return nil
 		}
 	}

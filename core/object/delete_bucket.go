@@ -34,20 +34,20 @@ func (s *BucketService) deleteBucket(ctx context.Context, who *iam.Principal, na
 	if err := s.checkEmpty(ctx, b); err != nil {
 		return err
 	}
-	intended, err := s.writeDeleteIntent(ctx, name, b.ID)
+	intent, err := s.writeDeleteIntent(ctx, name, b.ID)
 	if err != nil {
 		return err
 	}
 	// From here on the deletion must be completed, even if the request is canceled.
 	ctx = context.WithoutCancel(ctx)
-	if err := s.removeBucketState(ctx, b, intended.Revision); err != nil {
-		if rerr := s.resolveIntent(ctx, name, intended); rerr != nil {
+	if err := s.removeBucketState(ctx, b, intent.Revision); err != nil {
+		if rerr := s.resolveIntent(ctx, name, intent); rerr != nil {
 			s.log.Warn("taking back the deletion of a bucket", "bucket", name, "err", rerr)
 		}
 		return err
 	}
 	s.catalog.cache.drop(name)
-	return s.finishDelete(ctx, name, intended.Data)
+	return s.finishDelete(ctx, name, intent.Data)
 }
 
 // checkEmpty returns an error if the bucket has versions or delete markers.
@@ -106,12 +106,12 @@ func (s *BucketService) writeDeleteIntent(ctx context.Context, name string, id r
 // removeBucketState deletes the bucket state. This commit decides the deletion: after it no write to the bucket can succeed.
 // It is conditioned on the number of versions being zero. Every write changes that counter in its own commit, so the bucket
 // is really empty.
-func (s *BucketService) removeBucketState(ctx context.Context, b *bucket, intended kv.Index) error {
+func (s *BucketService) removeBucketState(ctx context.Context, b *bucket, intent kv.Index) error {
 	for {
 		// In this order: resolveIntent rewrites the intent and then the state.
 		state, err := s.kv.Get(ctx, b.shards.Home(), b.stateRow)
 		if err == nil || errors.Is(err, kv.ErrNotFound) {
-			err = s.checkIntent(ctx, b.Name, intended)
+			err = s.checkIntent(ctx, b.Name, intent)
 		}
 		if err != nil {
 			return err

@@ -93,7 +93,7 @@ type encryptReader struct {
 	c     *bodyCipher
 	h     *checksum.MultiHasher
 	size  int64 // bytes of the body read so far
-	most  int64 // maximum size of the body
+	limit int64 // maximum size of the body
 	block uint64
 
 	ahead   [1]byte // the first byte of the next block, read ahead
@@ -148,8 +148,8 @@ func (r *encryptReader) next(buf []byte) ([]byte, error) {
 	if err != nil && err != io.EOF {
 		return nil, err
 	}
-	if r.size += int64(n); r.size > r.most {
-		return nil, tooLarge(r.most)
+	if r.size += int64(n); r.size > r.limit {
+		return nil, tooLarge(r.limit)
 	}
 	if n == 0 {
 		return nil, io.EOF

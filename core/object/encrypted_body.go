@@ -15,7 +15,7 @@ import (
 // sealedRead is the number of blocks that are read at once.
 const sealedRead = 4
 
-var sealedRooms = sync.Pool{New: func() any { return new([sealedRead * rows.EncryptedBlock]byte) }}
+var encryptedBlockBuffers = sync.Pool{New: func() any { return new([sealedRead * rows.EncryptedBlock]byte) }}
 
 // encryptedBody decrypts an encrypted body in blobs, or a range of it. It reads one stream after the other, and of each one
 // only the blocks that it needs. It must not be used by several goroutines at once.
@@ -45,7 +45,7 @@ type encryptedBody struct {
 // is closed. The body remains readable after ctx has ended.
 func (bs *bodyStore) openEncrypted(ctx context.Context, reader bloblease.Read, r *record, m *rows.Manifest, key *kms.DataKey, offset, length int64) (Body, error) {
 	b := &encryptedBody{bodies: bs, ctx: context.WithoutCancel(ctx), reader: reader, key: *key, layers: encryptionLayers(&r.Detail), skip: offset, left: length}
-	b.buffer = sealedRooms.Get().(*[sealedRead * rows.EncryptedBlock]byte)
+	b.buffer = encryptedBlockBuffers.Get().(*[sealedRead * rows.EncryptedBlock]byte)
 	bs.leases.AcquireRead(reader)
 	err := b.begin(r, m, offset)
 	if err == nil {
@@ -236,7 +236,7 @@ func (b *encryptedBody) Close() error {
 	b.closed = true
 	err := b.closeCurrent()
 	clear(b.buffer[:])
-	sealedRooms.Put(b.buffer)
+	encryptedBlockBuffers.Put(b.buffer)
 	b.buffer, b.plain, b.sealed = nil, nil, nil
 	b.bodies.leases.ReleaseRead(b.reader)
 	return err

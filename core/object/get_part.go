@@ -138,9 +138,9 @@ func (s *UploadService) partOfObject(ctx context.Context, who *iam.Principal, b 
 	if err := rows.Decode(v.Data, &done); err != nil {
 		return nil, err
 	}
-	var made rows.VersionID
-	copy(made[:], done.ID)
-	f, err := s.index.find(ctx, b, in.Key, made.String())
+	var versionID rows.VersionID
+	copy(versionID[:], done.ID)
+	f, err := s.index.find(ctx, b, in.Key, versionID.String())
 	if errs.KindOf(err) == errs.NotFound {
 		return nil, absence
 	} else if err != nil {

@@ -100,7 +100,7 @@ func (bs *bodyStore) ingestEncrypted(ctx context.Context, src *bodySource, pl *b
 		in.inline = src.cipher.encryptBlock(slices.Grow(in.inline, src.cipher.overhead()), 0, true)
 		return nil
 	}
-	r := &encryptReader{src: src.body, c: src.cipher, h: h, most: src.sizeLimit()}
+	r := &encryptReader{src: src.body, c: src.cipher, h: h, limit: src.sizeLimit()}
 	sealed := bodySource{body: r, size: src.size, maxSize: math.MaxInt64, inline: src.inline}
 	if src.inline >= 0 {
 		sealed.inline = min(src.inline+src.cipher.overhead(), rows.EncryptedBlock)
@@ -183,11 +183,11 @@ func (bs *bodyStore) ingestBlobs(ctx context.Context, src *bodySource, pl *blobP
 	buf := bs.pools.buffer(src.size)
 	defer bs.pools.put(buf)
 	defer h.Wait()
-	var behind asyncCommit
+	var previous asyncCommit
 	for left := src.size; left > 0; {
 		size := min(left, bs.blobSize)
 		w, err := bs.writeBlob(ctx, src.body, size, pl, h, buf)
-		if berr := behind.wait(in); err == nil && berr != nil {
+		if berr := previous.wait(in); err == nil && berr != nil {
 			w.Abort()
 			err = berr
 		}
@@ -195,7 +195,7 @@ func (bs *bodyStore) ingestBlobs(ctx context.Context, src *bodySource, pl *blobP
 			return err
 		}
 		if left -= size; left > 0 {
-			behind.start(ctx, w)
+			previous.start(ctx, w)
 			continue
 		}
 		if err := w.Commit(ctx); err != nil {

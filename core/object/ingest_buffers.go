@@ -11,23 +11,23 @@ import (
 
 // bodyPools keeps hashers and buffers for reuse by other requests.
 type bodyPools struct {
-	hashers [16]sync.Pool // *checksum.MultiHasher of MD5 and one algorithm
-	copies  sync.Pool     // *[copyLen]byte
-	mediums sync.Pool     // *[mediumLen]byte
-	shorts  sync.Pool     // *[shortLen]byte
-	whole   atomic.Int32  // buffers of copyLen or mediumLen in use
-	uploads atomic.Int64  // bodies being ingested
-	md5     md5batch.Queue
+	hashers    [16]sync.Pool // *checksum.MultiHasher of MD5 and one algorithm
+	copies     sync.Pool     // *[copyLen]byte
+	mediums    sync.Pool     // *[mediumLen]byte
+	shorts     sync.Pool     // *[shortLen]byte
+	largeInUse atomic.Int32  // buffers of copyLen or mediumLen in use
+	uploads    atomic.Int64  // bodies being ingested
+	md5        md5batch.Queue
 }
 
 // Buffers between a body and its blobs. A client that sends slowly keeps its buffer for a long time, and there may be
 // thousands of them. So only maxWhole buffers are large; the others have the size of a block of a blob.
 const (
-	copyLen   = 1 << 20 // also the size of the blobs of a body of unknown size
-	mediumLen = 256 << 10
-	shortLen  = 64 << 10
-	maxWhole  = 64
-	maxShort  = 1024 // number of short blobs of a body of unknown size, after which it gets a large buffer
+	copyLen         = 1 << 20 // also the size of the blobs of a body of unknown size
+	mediumLen       = 256 << 10
+	shortLen        = 64 << 10
+	maxLargeBuffers = 64
+	maxShort        = 1024 // number of short blobs of a body of unknown size, after which it gets a large buffer
 )
 
 var errBusy = &errs.E{Kind: errs.Unavailable, Reason: "SlowDown", Msg: "Please reduce your request rate."}
@@ -36,8 +36,8 @@ var errBusy = &errs.E{Kind: errs.Unavailable, Reason: "SlowDown", Msg: "Please r
 func (p *bodyPools) buffer(size int64) []byte {
 	switch {
 	case size <= shortLen:
-	case p.whole.Add(1) > maxWhole:
-		p.whole.Add(-1)
+	case p.largeInUse.Add(1) > maxLargeBuffers:
+		p.largeInUse.Add(-1)
 	case size <= mediumLen:
 		return reuse[[mediumLen]byte](&p.mediums)[:]
 	default:
@@ -64,7 +64,7 @@ func (p *bodyPools) put(b []byte) {
 	default:
 		p.copies.Put((*[copyLen]byte)(b))
 	}
-	p.whole.Add(-1)
+	p.largeInUse.Add(-1)
 }
 
 func (p *bodyPools) hasher(algs []checksum.Algorithm) *checksum.MultiHasher {

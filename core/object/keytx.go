@@ -33,10 +33,10 @@ type keyTx struct {
 	key    string
 	row    []byte // key of the current version's row
 
-	cur    *record // the current version, which may be a delete marker; nil if there is none
-	raw    []byte  // cur as it is stored
-	curRev kv.Index
-	made   rows.VersionID // the version that the batch makes the current one; zero if none
+	cur        *record // the current version, which may be a delete marker; nil if there is none
+	raw        []byte  // cur as it is stored
+	curRev     kv.Index
+	newVersion rows.VersionID // the version that the batch makes the current one; zero if none
 
 	batch   kv.Batch
 	buffers struct { // memory for the conditions and changes of most batches, to save allocations
@@ -47,11 +47,11 @@ type keyTx struct {
 
 	bypass *iam.Principal // principal that asked to bypass governance retention, or nil
 
-	ends     eventCause // cause to report if a version is deleted
-	marks    eventCause // cause to report if a delete marker is created
-	enqueued int        // number of outbox rows in the batch
+	deleteCause eventCause // cause to report if a version is deleted
+	markerCause eventCause // cause to report if a delete marker is created
+	enqueued    int        // number of outbox rows in the batch
 
-	acts []LifecycleAct // what lifecycle rules do, if the bucket has logging
+	lifecycleActions []LifecycleAction // what lifecycle rules do, if the bucket has logging
 
 	// Changes of the counters. They are added to the batch before the commit.
 	versions, markers, bytes int64
@@ -78,7 +78,7 @@ func (tx *keyTx) readCurrent() error {
 
 // committed reports whether a commit with an unknown outcome has succeeded: its version is the current one.
 func (tx *keyTx) committed() bool {
-	return !tx.made.IsZero() && tx.readCurrent() == nil && tx.cur != nil && tx.cur.ID == tx.made
+	return !tx.newVersion.IsZero() && tx.readCurrent() == nil && tx.cur != nil && tx.cur.ID == tx.newVersion
 }
 
 // commit adds the conditions that all changes of a key need, and commits the batch: neither the bucket state nor the current
@@ -87,7 +87,7 @@ func (tx *keyTx) commit() error {
 	tx.batch.IfRevision(tx.b.stateRow, tx.b.revision)
 	tx.batch.IfRevision(tx.row, tx.curRev)
 	tx.addCounters()
-	done, err := tx.writer.quotas.within(tx.ctx, tx.b, &tx.batch, growth{
+	done, err := tx.writer.quotas.reserve(tx.ctx, tx.b, &tx.batch, growth{
 		objects: tx.versions - tx.markers, bytes: tx.bytes, parts: tx.uploadBytes - tx.released,
 	})
 	if err != nil {

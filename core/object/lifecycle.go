@@ -27,9 +27,9 @@ func (s *ConfigService) PutLifecycle(ctx context.Context, who iam.Principal, buc
 	return s.putJSON(ctx, who, bucket, ConfigLifecycle, c)
 }
 
-// noteLifecycle adds the row to a batch that makes the worker apply the rules of a bucket from the beginning. If there are
+// resetLifecyclePass adds the row to a batch that makes the worker apply the rules of a bucket from the beginning. If there are
 // no rules any more, it deletes the row.
-func noteLifecycle(batch *kv.Batch, b *bucket, rules bool) {
+func resetLifecyclePass(batch *kv.Batch, b *bucket, rules bool) {
 	if rules {
 		batch.Put(rows.LifecycleKey(b.Name), rows.Encode(&rows.Lifecycle{Bucket: uint64(b.ID)}))
 	} else {

@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/storageclass"
 )
 
-// LifecycleAct is an action of a lifecycle rule in a bucket with logging.
-type LifecycleAct struct {
+// LifecycleAction is an action of a lifecycle rule in a bucket with logging.
+type LifecycleAction struct {
 	What      LifecycleKind
 	At        time.Time
 	Bucket    string
@@ -31,11 +31,11 @@ const (
 
 // OnLifecycle sets a function that is called for every action of lifecycle rules in buckets with logging, after its commit.
 // f must not block. If the server crashes between the commit and the call, the call is lost.
-func (s *Service) OnLifecycle(f func(LifecycleAct)) { s.lifecycleStore.observer.Store(&f) }
+func (s *Service) OnLifecycle(f func(LifecycleAction)) { s.lifecycleStore.observer.Store(&f) }
 
 // recordLifecycle records the change of r in the transaction, if its cause is a lifecycle rule.
 func (tx *keyTx) recordLifecycle(e bucketconfig.Event, r *record) {
-	a := LifecycleAct{At: tx.now, Bucket: tx.b.Name, Key: tx.key, VersionID: r.versionID(tx.b.Versioning), Size: r.Size}
+	a := LifecycleAction{At: tx.now, Bucket: tx.b.Name, Key: tx.key, VersionID: r.versionID(tx.b.Versioning), Size: r.Size}
 	switch e {
 	case bucketconfig.EventExpired:
 	case bucketconfig.EventExpiredMarker:
@@ -45,5 +45,5 @@ func (tx *keyTx) recordLifecycle(e bucketconfig.Event, r *record) {
 	default:
 		return
 	}
-	tx.acts = append(tx.acts, a)
+	tx.lifecycleActions = append(tx.lifecycleActions, a)
 }

@@ -21,7 +21,7 @@ type lifecycleStore struct {
 	catalog  *catalog
 	writer   *writer
 	outbox   *outbox.Outbox
-	observer atomic.Pointer[func(LifecycleAct)]
+	observer atomic.Pointer[func(LifecycleAction)]
 }
 
 // Bucket implements lifecycle.Objects.
@@ -45,7 +45,7 @@ func (s *lifecycleStore) AbortUpload(ctx context.Context, in *lifecycle.Bucket, 
 		return done, err
 	}
 	if b.settings.logging != nil {
-		s.report(LifecycleAct{What: LifecycleAborted, At: time.Now(), Bucket: b.Name, Key: item.Key})
+		s.report(LifecycleAction{What: LifecycleAborted, At: time.Now(), Bucket: b.Name, Key: item.Key})
 	}
 	return lifecycle.Result{Aborted: 1}, nil
 }
@@ -63,10 +63,10 @@ func (s *lifecycleStore) Apply(ctx context.Context, in *lifecycle.Bucket, items 
 	}
 	for _, item := range items {
 		var result lifecycle.Result
-		var acts []LifecycleAct
+		var acts []LifecycleAction
 		err := s.writer.change(ctx, b, item.Key, func(tx *keyTx) (err error) {
 			result, err = tx.applyLifecycle(item)
-			acts = tx.acts
+			acts = tx.lifecycleActions
 			return err
 		})
 		switch {
@@ -86,7 +86,7 @@ func (s *lifecycleStore) Apply(ctx context.Context, in *lifecycle.Bucket, items 
 func (s *lifecycleStore) applyTogether(ctx context.Context, b *bucket, items []lifecycle.Item) (lifecycle.Result, error) {
 	var all kv.Batch
 	var done lifecycle.Result
-	var acts []LifecycleAct
+	var acts []LifecycleAction
 	enqueued := 0
 	all.IfRevision(b.stateRow, b.revision)
 	for _, item := range items {
@@ -108,7 +108,7 @@ func (s *lifecycleStore) applyTogether(ctx context.Context, b *bucket, items []l
 		all.IfRevision(tx.row, tx.curRev)
 		tx.addCounters()
 		enqueued += tx.enqueued
-		acts = append(acts, tx.acts...)
+		acts = append(acts, tx.lifecycleActions...)
 		all.Conds = append(all.Conds, tx.batch.Conds...)
 		for _, o := range tx.batch.Ops {
 			if o.Kind == kv.OpAdd {
@@ -130,7 +130,7 @@ func (s *lifecycleStore) applyTogether(ctx context.Context, b *bucket, items []l
 }
 
 // report passes committed actions to the observer, if there is one.
-func (s *lifecycleStore) report(acts ...LifecycleAct) {
+func (s *lifecycleStore) report(acts ...LifecycleAction) {
 	if observe := s.observer.Load(); observe != nil {
 		for _, a := range acts {
 			(*observe)(a)
@@ -159,7 +159,7 @@ func (tx *keyTx) applyLifecycle(item lifecycle.Item) (lifecycle.Result, error) {
 		tx.emit(eventCause{bucketconfig.EventExpired, nil}, r)
 		return lifecycle.Result{Noncurrent: 1}, tx.releaseVersion(r)
 	case action.Expire:
-		tx.ends, tx.marks = eventCause{bucketconfig.EventExpired, nil}, eventCause{bucketconfig.EventExpiredMarker, nil}
+		tx.deleteCause, tx.markerCause = eventCause{bucketconfig.EventExpired, nil}, eventCause{bucketconfig.EventExpiredMarker, nil}
 		if err := tx.expire(); err != nil {
 			return lifecycle.Result{}, err
 		}
@@ -184,6 +184,6 @@ func (tx *keyTx) expire() error {
 	} else if below != nil {
 		return errNoChange
 	}
-	tx.emit(tx.ends, tx.cur)
+	tx.emit(tx.deleteCause, tx.cur)
 	return tx.remove()
 }

@@ -24,7 +24,7 @@ func lifecycleWorld(t *testing.T) *world {
 
 func ptr[T any](v T) *T { return &v }
 
-func (w *world) rules2(bucket string, rules ...bucketconfig.LifecycleRule) {
+func (w *world) putRules(bucket string, rules ...bucketconfig.LifecycleRule) {
 	w.t.Helper()
 	for i := range rules {
 		rules[i].Enabled = true
@@ -93,7 +93,7 @@ func TestLifecycleFilters(t *testing.T) {
 		put("c/both", 1, tagging.Tag{Key: "x", Value: "y"}, tagging.Tag{Key: "k", Value: "v"})
 		put("keep", 1)
 		expire := &bucketconfig.Expiration{Date: &past}
-		w.rules2("bkt",
+		w.putRules("bkt",
 			bucketconfig.LifecycleRule{Prefix: nil, Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, Expiration: expire},
 			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("b/"), GreaterThan: ptr(int64(20))}, Expiration: expire},
 			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("b/"), LessThan: ptr(int64(20))}, Expiration: expire},
@@ -118,13 +118,13 @@ func TestLifecycleVersions(t *testing.T) {
 			w.put("bkt", "big", body(i, 30<<10))
 			time.Sleep(testDay)
 		}
-		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)},
+		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)},
 			Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(2)}})
 		if r := w.pass(); r.Noncurrent != 2 || r.Expired != 2 {
 			t.Errorf("%+v", r)
 		}
 		wantList(t, w.versionsOf("bkt"), "big marker latest", "big", "big", "big", "k marker latest", "k", "k", "k")
-		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)},
+		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)},
 			Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
 		if r := w.pass(); r.Noncurrent != 6 || r.Expired != 2 {
 			t.Errorf("%+v", r)
@@ -149,7 +149,7 @@ func TestLifecycleSuspended(t *testing.T) {
 		must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 		w.put("bkt", "real", []byte("2"))
 		must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
-		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
+		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
 		w.pass()
 		// The null version of "null" was replaced by a null marker. The version of "real" remains below the new marker.
 		wantList(t, w.versionsOf("bkt"), "null marker latest", "real marker latest", "real")
@@ -171,7 +171,7 @@ func TestLifecycleLock(t *testing.T) {
 			must(t, err)
 			w.put("bkt", fmt.Sprint(i), nil)
 		}
-		w.rules2("bkt", bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
+		w.putRules("bkt", bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
 		if r := w.pass(); r.Noncurrent != 1 || r.Kept != 3 {
 			t.Errorf("%+v", r)
 		}
@@ -190,7 +190,7 @@ func TestLifecycleUploads(t *testing.T) {
 				Body: bytes.NewReader(make([]byte, 20<<10)), Size: 20 << 10})
 			must(t, err)
 		}
-		w.rules2("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, AbortDays: ptr(1)})
+		w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, AbortDays: ptr(1)})
 		if r := w.pass(); r.Aborted != 2 {
 			t.Errorf("%+v", r)
 		}
@@ -215,7 +215,7 @@ func TestLifecycleTransitions(t *testing.T) {
 		to := func(class string) []bucketconfig.Transition {
 			return []bucketconfig.Transition{{Days: ptr(0), Class: class}}
 		}
-		w.rules2("bkt", bucketconfig.LifecycleRule{Transitions: to("GLACIER_IR"),
+		w.putRules("bkt", bucketconfig.LifecycleRule{Transitions: to("GLACIER_IR"),
 			NoncurrentTransitions: []bucketconfig.NoncurrentTransition{{Days: 0, Class: "DEEP_ARCHIVE"}}})
 		if r := w.pass(); r.Transitioned != 2 {
 			t.Errorf("%+v", r)
@@ -230,7 +230,7 @@ func TestLifecycleTransitions(t *testing.T) {
 		}
 		wantList(t, classes(), "large GLACIER_IR", "large DEEP_ARCHIVE", "small STANDARD")
 		// If a rule filters by size, the default minimum size does not apply. Objects never move to a warmer class.
-		w.rules2("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{GreaterThan: ptr(int64(1))}, Transitions: to("INTELLIGENT_TIERING")})
+		w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{GreaterThan: ptr(int64(1))}, Transitions: to("INTELLIGENT_TIERING")})
 		if r := w.pass(); r.Transitioned != 1 {
 			t.Errorf("%+v", r)
 		}
@@ -247,7 +247,7 @@ func TestLifecycleTransitions(t *testing.T) {
 func TestLifecycleRaces(t *testing.T) {
 	w := lifecycleWorld(t)
 	w.bucket("bkt")
-	w.rules2("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Tags: []tagging.Tag{{Key: "old", Value: "y"}}},
+	w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Tags: []tagging.Tag{{Key: "old", Value: "y"}}},
 		Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
 	var writers sync.WaitGroup
 	for g := range 4 {
@@ -299,7 +299,7 @@ func TestLifecycleManyAndRestart(t *testing.T) {
 	for range 300 {
 		w.put("bkt", "many", nil)
 	}
-	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}, Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)}})
+	w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}, Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)}})
 	w.cfg.Workers = true
 	for range 20 {
 		time.Sleep(2 * testDay)
@@ -309,7 +309,7 @@ func TestLifecycleManyAndRestart(t *testing.T) {
 		must(t, err)
 	}
 	w.pass()
-	w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)}, Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)}})
+	w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)}, Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)}})
 	w.pass()
 	page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", Prefix: "many", MaxKeys: 1000})
 	must(t, err)
@@ -334,7 +334,7 @@ func TestLifecycleRefusals(t *testing.T) {
 	wantErr(t, err, errs.NotFound, object.NoSuchLifecycle)
 }
 
-func TestRestore(t *testing.T) {
+func TestArchivedObjectIsReadableOnlyAfterRestore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, func(c *object.Config) { c.RestoreDelay = 2 * time.Second }) // long enough for all requests that must come before the end of the restore
 		w.bucket("bkt")

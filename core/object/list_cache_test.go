@@ -9,7 +9,7 @@ import (
 )
 
 // A listing of many folders that is repeated shows each change at once, and is not taken for another one.
-func TestRepeatedListingOfFolders(t *testing.T) {
+func TestRepeatedListingOfPrefixesIsCurrent(t *testing.T) {
 	w := newWorld(t)
 	put := func(bucket, key string) {
 		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: bucket, Key: key, Body: bytes.NewReader(nil)})

@@ -213,11 +213,11 @@ func (l *versionLister) full() bool {
 
 // versionsOf adds the versions of a key that come after the markers. It returns true if the page is full before the end.
 func (l *versionLister) versionsOf(ctx context.Context, key string, cur *record) (full bool, err error) {
-	behind := func(r *record) bool { return true }
+	afterMarker := func(r *record) bool { return true }
 	if l.in.VersionIDMarker != "" && key == l.in.KeyMarker {
-		behind = l.afterMarker(cur)
+		afterMarker = l.afterMarker(cur)
 	}
-	if behind(cur) {
+	if afterMarker(cur) {
 		if l.full() {
 			return true, nil
 		}
@@ -228,14 +228,14 @@ func (l *versionLister) versionsOf(ctx context.Context, key string, cur *record)
 	}
 	l.row = keys.AppendString(append(l.row[:0], rows.BucketPrefix(rows.FamVersion, l.b.ID)...), key)
 	var rec record
-	for l.place(); !l.done && bytes.HasPrefix(l.older.Key(), l.row); l.next() {
+	for l.seekKey(); !l.done && bytes.HasPrefix(l.older.Key(), l.row); l.next() {
 		if err := l.step(ctx); err != nil {
 			return false, err
 		}
 		if err := rec.decodeListed(l.older.Value(), l.restores); err != nil {
 			return false, err
 		}
-		if !behind(&rec) {
+		if !afterMarker(&rec) {
 			continue
 		}
 		if l.full() {
@@ -263,8 +263,8 @@ func (l *versionLister) afterMarker(cur *record) func(r *record) bool {
 	return func(r *record) bool { return r.ID.Before(marker) }
 }
 
-// place moves the iterator over noncurrent versions to the first row that is not before l.row.
-func (l *versionLister) place() {
+// seekKey moves the iterator over noncurrent versions to the first row that is not before l.row.
+func (l *versionLister) seekKey() {
 	steps := 0
 	for !l.done && (!l.placed || bytes.Compare(l.older.Key(), l.row) < 0) {
 		if l.placed && steps < skipSteps {

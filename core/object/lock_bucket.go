@@ -39,7 +39,7 @@ func (s *ConfigService) putLockConfig(ctx context.Context, who *iam.Principal, n
 	if err := c.validate(s.dialect); err != nil {
 		return err
 	}
-	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitToBucket(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		if b.Versioning != VersioningEnabled {
 			return errs.New(errs.Conflict, InvalidBucketState,
 				"Versioning must be 'Enabled' on the bucket to apply a Object Lock configuration").On(name)

@@ -31,8 +31,8 @@ const (
 	minPart     = 10
 )
 
-// TestMetamorphic runs random operations on the service and on the model. Their results must be equal.
-func TestMetamorphic(t *testing.T) {
+// TestResponsesEqualThoseOfTheModel runs random operations on the service and on the model. Their results must be equal.
+func TestResponsesEqualThoseOfTheModel(t *testing.T) {
 	first := testutil.Seed(t, *seed1)
 	for i := range *seeds {
 		seed := first + uint64(i)

@@ -18,8 +18,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
-// post is a Publisher that stores all messages.
-type post struct {
+// publisher is a Publisher that stores all messages.
+type publisher struct {
 	mu       sync.Mutex
 	down     bool
 	messages []string // ARN and event
@@ -28,7 +28,7 @@ type post struct {
 
 const hookARN = "arn:aureole:webhook:::hook"
 
-func (p *post) Find(_ context.Context, _, arn string) error {
+func (p *publisher) Find(_ context.Context, _, arn string) error {
 	if arn != hookARN && arn != hookARN+"2" {
 		return errs.New(errs.NotFound, "", "no %s", arn)
 	}
@@ -37,7 +37,7 @@ func (p *post) Find(_ context.Context, _, arn string) error {
 
 var errDown = errors.New("the receiver is down")
 
-func (p *post) Publish(_ context.Context, _, arn string, message []byte) error {
+func (p *publisher) Publish(_ context.Context, _, arn string, message []byte) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.down {
@@ -78,14 +78,14 @@ func (p *post) Publish(_ context.Context, _, arn string, message []byte) error {
 	return nil
 }
 
-func (p *post) setDown(down bool) {
+func (p *publisher) setDown(down bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.down = down
 }
 
 // wait returns the messages as soon as there are n.
-func (p *post) wait(t *testing.T, n int) []string {
+func (p *publisher) wait(t *testing.T, n int) []string {
 	t.Helper()
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		p.mu.Lock()
@@ -100,8 +100,8 @@ func (p *post) wait(t *testing.T, n int) []string {
 	}
 }
 
-func notifyWorld(t *testing.T) (*world, *post) {
-	p := &post{}
+func notifyWorld(t *testing.T) (*world, *publisher) {
+	p := &publisher{}
 	return newWorld(t, func(c *object.Config) { c.Publisher, c.Workers, c.LifecycleDay = p, true, time.Hour }), p
 }
 
@@ -211,7 +211,7 @@ func TestNotificationsSurvive(t *testing.T) {
 		}
 		// Lifecycle rules also cause notifications.
 		past := time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
-		w.rules2("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Date: &past}})
+		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Date: &past}})
 		_, err = w.Lifecycle.RunOnce(ctx)
 		must(t, err)
 		got = p.wait(t, 200)

@@ -95,8 +95,8 @@ func checkConditions(st *policy.Statement, onObjects, onBucket bool) error {
 			pattern := strings.TrimPrefix(strings.ToLower(a), "s3:")
 			applies := false
 			for word := range strings.FieldsSeq(knowing) {
-				there := onObjects && names(objectActions, word) || onBucket && names(bucketActions, word)
-				applies = applies || there && policy.Matches(pattern, word)
+				present := onObjects && names(objectActions, word) || onBucket && names(bucketActions, word)
+				applies = applies || present && policy.Matches(pattern, word)
 			}
 			if !applies {
 				return malformedPolicy("Conditions do not apply to combination of actions and resources in statement")

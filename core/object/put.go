@@ -58,7 +58,7 @@ func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*P
 	if err := s.writer.checkNewLock(ctx, who, b, in.Key, in.Lock); err != nil {
 		return nil, err
 	}
-	made, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
+	ownership, err := s.access.resolveOwnerAndACL(ctx, who, b, in.Key, &in.ACL)
 	if err != nil {
 		return nil, err
 	}
@@ -71,12 +71,12 @@ func (s *Service) put(ctx context.Context, who *iam.Principal, in *PutInput) (*P
 	if err != nil {
 		return nil, err
 	}
-	rec := &record{Version: rows.Version{Class: class, Owner: made.owner}, defaultClass: in.StorageClass == "", requestedLock: in.Lock, cause: eventCause{bucketconfig.EventPut, who}}
+	rec := &record{Version: rows.Version{Class: class, Owner: ownership.owner}, defaultClass: in.StorageClass == "", requestedLock: in.Lock, cause: eventCause{bucketconfig.EventPut, who}}
 	if in.Form {
 		rec.cause.event = bucketconfig.EventPost
 	}
 	setMetadata(&rec.Detail, in.Headers, in.Metadata, in.Tags)
-	rec.Detail.ACL = made.acl
+	rec.Detail.ACL = ownership.acl
 	src := bodySource{body: in.Body, size: in.Size, maxSize: in.MaxSize, md5: in.ContentMD5, sums: in.Checksums, inline: s.bodies.inlineLimit}
 	if len(in.Checksums) == 0 {
 		src.compute = defaultChecksums

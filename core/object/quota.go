@@ -43,25 +43,25 @@ type growth struct {
 
 func (g growth) grows() bool { return g.objects > 0 || g.bytes+g.parts > 0 }
 
-// within returns an error if the growth exceeds the quota of the bucket or of its account. It adds the quota of the bucket
+// reserve returns an error if the growth exceeds the quota of the bucket or of its account. It adds the quota of the bucket
 // to the conditions of the batch, so that concurrent writers cannot exceed it together. The buckets of an account are in
 // several shards; see accountQuotas. The caller must call done with the outcome of the commit.
-func (s *QuotaService) within(ctx context.Context, b *bucket, batch *kv.Batch, g growth) (done func(ok bool), err error) {
+func (s *QuotaService) reserve(ctx context.Context, b *bucket, batch *kv.Batch, g growth) (done func(ok bool), err error) {
 	if !g.grows() {
-		return settled, nil
+		return nothingReserved, nil
 	}
 	if !b.Quota.IsZero() {
-		if err := s.withinBucket(ctx, b, batch, g); err != nil {
+		if err := s.checkBucketQuota(ctx, b, batch, g); err != nil {
 			return nil, err
 		}
 	}
 	return s.reserveInAccount(ctx, b.Owner.AccountID, g)
 }
 
-// settled is returned by within if there is nothing to do after the commit.
-func settled(bool) {}
+// nothingReserved is returned by reserve if there is nothing to do after the commit.
+func nothingReserved(bool) {}
 
-func (s *QuotaService) withinBucket(ctx context.Context, b *bucket, batch *kv.Batch, g growth) error {
+func (s *QuotaService) checkBucketQuota(ctx context.Context, b *bucket, batch *kv.Batch, g growth) error {
 	q := b.Quota
 	if q.Objects > 0 && g.objects > 0 {
 		n, err := s.counter(ctx, b, rows.CntVersions)
@@ -110,8 +110,8 @@ func (s *QuotaService) counter(ctx context.Context, b *bucket, which byte) (int6
 	return kv.DecodeCounter(v.Data)
 }
 
-// QuotaUse is a quota and its usage.
-type QuotaUse struct {
+// QuotaUsage is a quota and its usage.
+type QuotaUsage struct {
 	Quota
 	Bucket  string // either the bucket or
 	Account string
@@ -132,7 +132,7 @@ func (s *QuotaService) setBucketQuota(ctx context.Context, name string, q Quota)
 	if err != nil {
 		return err
 	}
-	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitToBucket(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		p := b.stateRecord()
 		p.QuotaObjects, p.QuotaBytes = q.Objects, q.Bytes
 		batch.Put(b.stateRow, rows.Encode(p))
@@ -143,38 +143,38 @@ func (s *QuotaService) setBucketQuota(ctx context.Context, name string, q Quota)
 }
 
 // BucketQuota returns the quota of a bucket and its usage.
-func (s *QuotaService) BucketQuota(ctx context.Context, name string) (QuotaUse, error) {
+func (s *QuotaService) BucketQuota(ctx context.Context, name string) (QuotaUsage, error) {
 	b, err := s.catalog.loadBucket(ctx, name)
 	var u Usage
 	if err == nil {
 		u, err = s.usage(ctx, b)
 	}
 	if err != nil {
-		return QuotaUse{}, failed("object.BucketQuota", name, err)
+		return QuotaUsage{}, failed("object.BucketQuota", name, err)
 	}
-	return QuotaUse{Quota: b.Quota, Bucket: name, Account: b.Owner.AccountID, Used: u.quota()}, nil
+	return QuotaUsage{Quota: b.Quota, Bucket: name, Account: b.Owner.AccountID, Used: u.quota()}, nil
 }
 
 func (u Usage) quota() Quota { return Quota{Objects: u.Versions, Bytes: u.Bytes + u.UploadBytes} }
 
-// Quotas returns all quotas of accounts and buckets.
-func (s *QuotaService) Quotas(ctx context.Context) ([]QuotaUse, error) {
+// List returns all quotas of accounts and buckets.
+func (s *QuotaService) List(ctx context.Context) ([]QuotaUsage, error) {
 	all, err := s.listQuotas(ctx)
 	return all, failed("object.Quotas", "", err)
 }
 
-func (s *QuotaService) listQuotas(ctx context.Context) ([]QuotaUse, error) {
+func (s *QuotaService) listQuotas(ctx context.Context) ([]QuotaUsage, error) {
 	limits, err := s.readAccountQuotas(ctx)
 	if err != nil {
 		return nil, err
 	}
-	var all []QuotaUse
+	var all []QuotaUsage
 	for account, q := range limits {
-		used, err := s.accountUse(ctx, account)
+		used, err := s.sumAccountUsage(ctx, account)
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, QuotaUse{Quota: q, Account: account, Used: used})
+		all = append(all, QuotaUsage{Quota: q, Account: account, Used: used})
 	}
 	names, err := s.catalog.bucketNames(ctx, []byte(rows.CtlName))
 	if err != nil {

@@ -130,7 +130,7 @@ func TestAccountQuota(t *testing.T) {
 	w = openWorld(t, fs)
 	defer w.close()
 	reason(t, put("bkt-a", "m", 1), object.QuotaExceeded)
-	all, err := w.Quotas.Quotas(ctx)
+	all, err := w.Quotas.List(ctx)
 	must(t, err)
 	if len(all) != 2 {
 		t.Errorf("quotas = %+v", all)
@@ -160,7 +160,7 @@ func TestNamedConfigurationIsNoQuota(t *testing.T) {
 	}
 	must(t, w.Quotas.SetAccountQuota(ctx, "111122223333", object.Quota{Objects: 7})) // makes the service read all quotas again
 	w.put("bkt", "k", []byte("x"))
-	all, err := w.Quotas.Quotas(ctx)
+	all, err := w.Quotas.List(ctx)
 	must(t, err)
 	if len(all) != 1 || all[0].Account != "111122223333" || all[0].Objects != 7 {
 		t.Errorf("%+v", all)

@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// TestReferences checks that after garbage collection the device has exactly the blobs that the records of objects refer
+// TestReferencesNameEveryBlobInUse checks that after garbage collection the device has exactly the blobs that the records of objects refer
 // to.
-func TestReferences(t *testing.T) {
+func TestReferencesNameEveryBlobInUse(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.versioned("bkt")
 	w.put("bkt", "inline", body(1, 5))

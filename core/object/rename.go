@@ -106,7 +106,7 @@ func (tx *keyTx) rename(who *iam.Principal, in *RenameInput) error {
 	if err := tx.moveBody(&src, &rec); err != nil {
 		return err
 	}
-	tx.made = rec.ID
+	tx.newVersion = rec.ID
 	tx.batch.IfRevision(src.row, src.curRev)
 	tx.batch.Delete(src.row)
 	tx.batch.Put(tx.row, rec.Encode())

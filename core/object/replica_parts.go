@@ -16,7 +16,7 @@ import (
 
 // storeParts is like store, for the replica of an object that was uploaded in parts. The replica has the same parts, and so
 // the same ETag and checksum. Clients that compare the two need that.
-func (wr *writer) storeParts(ctx context.Context, b *bucket, key string, rec *record, body io.Reader, like found, m *rows.Manifest, env *envelope) error {
+func (wr *writer) storeParts(ctx context.Context, b *bucket, key string, rec *record, body io.Reader, original found, m *rows.Manifest, env *envelope) error {
 	w := partsWriter{bodies: wr.bodies, b: b, key: key, env: env, upload: rows.NewVersionID(time.Now(), rows.VersionID{})}
 	defer w.end()
 	var failed error
@@ -35,7 +35,7 @@ func (wr *writer) storeParts(ctx context.Context, b *bucket, key string, rec *re
 		rec.Flags |= rows.FlagEncrypted
 		env.keep(&rec.Detail)
 	}
-	rec.Size, rec.Parts, rec.Upload, rec.Sums = like.Size, len(w.parts), w.upload, slices.Clone(like.Sums)
+	rec.Size, rec.Parts, rec.Upload, rec.Sums = original.Size, len(w.parts), w.upload, slices.Clone(original.Sums)
 	total := md5.New()
 	for i := range w.parts {
 		total.Write(w.parts[i].MD5[:])
@@ -46,7 +46,7 @@ func (wr *writer) storeParts(ctx context.Context, b *bucket, key string, rec *re
 		if err := env.checkUnchanged(b.Encryption, tx.b.Encryption); err != nil {
 			return err
 		}
-		tx.assignVersionID(rec, like.ID)
+		tx.assignVersionID(rec, original.ID)
 		tx.putBody(rec, nil, chunks)
 		return tx.write(rec)
 	})
@@ -58,27 +58,27 @@ func (wr *writer) storeParts(ctx context.Context, b *bucket, key string, rec *re
 
 // partsWriter stores a body part by part, as if it were uploaded in parts.
 type partsWriter struct {
-	bodies *bodyStore
-	b      *bucket
-	key    string
-	env    *envelope
-	upload rows.VersionID
-	parts  []rows.Part
-	begun  []rows.VersionID
-	pieces []blobref.Ref
+	bodies  *bodyStore
+	b       *bucket
+	key     string
+	env     *envelope
+	upload  rows.VersionID
+	parts   []rows.Part
+	started []rows.VersionID
+	pieces  []blobref.Ref
 }
 
 // writePart stores the next part, which has the size and checksums of p.
 func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Part) error {
 	id := rows.NewVersionID(time.Now(), w.upload)
-	note := rows.BackRef{Bucket: w.b.ID, Key: w.key, WriteID: id, Upload: w.upload, Number: p.Number}
+	backRef := rows.BackRef{Bucket: w.b.ID, Key: w.key, WriteID: id, Upload: w.upload, Number: p.Number}
 	src := bodySource{body: io.LimitReader(body, p.Size), size: p.Size, inline: -1, cipher: w.env.newCipher(id)}
 	for _, want := range p.Sums {
 		src.compute = append(src.compute, want.Algorithm)
 	}
 	w.bodies.leases.AcquireWrite(id)
-	w.begun = append(w.begun, id)
-	in, err := w.bodies.ingest(ctx, &src, &blobPlacer{bucket: w.b.ID, key: w.key, id: id, owner: note.Encode()})
+	w.started = append(w.started, id)
+	in, err := w.bodies.ingest(ctx, &src, &blobPlacer{bucket: w.b.ID, key: w.key, id: id, owner: backRef.Encode()})
 	if err != nil {
 		return err
 	}
@@ -90,18 +90,18 @@ func (w *partsWriter) writePart(ctx context.Context, body io.Reader, p *rows.Par
 			return errs.New(errs.Corrupt, "", "part %d of the original is not what its checksum says", p.Number).On(w.key)
 		}
 	}
-	made := rows.Part{Number: p.Number, Size: in.size, MD5: in.md5, Sums: in.sums, Pieces: in.pieces}
+	part := rows.Part{Number: p.Number, Size: in.size, MD5: in.md5, Sums: in.sums, Pieces: in.pieces}
 	if src.cipher != nil {
-		made.Layers, made.Salt = layersOf(w.env.method), id
-		maskETag(w.env.method, &w.env.key, &made.MD5)
+		part.Layers, part.Salt = layersOf(w.env.method), id
+		maskETag(w.env.method, &w.env.key, &part.MD5)
 	}
-	w.parts = append(w.parts, made)
+	w.parts = append(w.parts, part)
 	return nil
 }
 
 // end releases the leases of the writes, once their rows are committed or never will be.
 func (w *partsWriter) end() {
-	for _, id := range w.begun {
+	for _, id := range w.started {
 		w.bodies.leases.ReleaseWrite(id)
 	}
 }

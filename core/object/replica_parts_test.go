@@ -15,7 +15,7 @@ import (
 // TestReplicationOfUploads checks that the replica of a multipart upload has the same parts, ETag and checksum, with all
 // encryptions of source and destination. The collector must not remove its blobs after it has become noncurrent.
 func TestReplicationOfUploads(t *testing.T) {
-	f := &far{}
+	f := &remoteStore{}
 	w := newWorld(t, func(c *object.Config) { c.Replicator, c.Workers, c.MinPartSize = f, true, 1 })
 	w.versioned("src")
 	for _, b := range []string{"plain", "sealed", "keyed"} {

@@ -19,8 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
-// far is a Replicator that stores what it receives.
-type far struct {
+// remoteStore is a Replicator that stores what it receives.
+type remoteStore struct {
 	mu    sync.Mutex
 	fail  error
 	names []string
@@ -28,17 +28,17 @@ type far struct {
 	enc   map[string]replication.Encryption // of the last put, by key
 }
 
-func (f *far) encryption(key string) replication.Encryption {
+func (f *remoteStore) encryption(key string) replication.Encryption {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.enc[key]
 }
 
-func (f *far) Knows(_ context.Context, to replication.RemoteBucket) (bool, error) {
+func (f *remoteStore) Knows(_ context.Context, to replication.RemoteBucket) (bool, error) {
 	return slices.Contains(f.names, to.Name), nil
 }
 
-func (f *far) note(s string) error {
+func (f *remoteStore) note(s string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.fail != nil {
@@ -48,7 +48,7 @@ func (f *far) note(s string) error {
 	return nil
 }
 
-func (f *far) PutReplica(_ context.Context, to replication.RemoteBucket, r *replication.Replica) error {
+func (f *remoteStore) PutReplica(_ context.Context, to replication.RemoteBucket, r *replication.Replica) error {
 	data, err := io.ReadAll(r.Body)
 	if err != nil {
 		return err
@@ -62,11 +62,11 @@ func (f *far) PutReplica(_ context.Context, to replication.RemoteBucket, r *repl
 	return f.note(fmt.Sprintf("put %s/%s %d %v %v %s", to.Name, r.Key, len(data), r.Metadata, r.Tags, r.StorageClass))
 }
 
-func (f *far) TagReplica(_ context.Context, to replication.RemoteBucket, key string, tags []tagging.Tag) error {
+func (f *remoteStore) TagReplica(_ context.Context, to replication.RemoteBucket, key string, tags []tagging.Tag) error {
 	return f.note(fmt.Sprintf("tag %s/%s %v", to.Name, key, tags))
 }
 
-func (f *far) AnnotateReplica(_ context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64) error {
+func (f *remoteStore) AnnotateReplica(_ context.Context, to replication.RemoteBucket, key, annotation string, payload io.Reader, size int64) error {
 	data, err := io.ReadAll(payload)
 	if err != nil {
 		return err
@@ -74,18 +74,18 @@ func (f *far) AnnotateReplica(_ context.Context, to replication.RemoteBucket, ke
 	return f.note(fmt.Sprintf("annotate %s/%s %s %d %s", to.Name, key, annotation, size, data))
 }
 
-func (f *far) DeleteReplica(_ context.Context, to replication.RemoteBucket, key string) error {
+func (f *remoteStore) DeleteReplica(_ context.Context, to replication.RemoteBucket, key string) error {
 	return f.note("delete " + to.Name + "/" + key)
 }
 
-func (f *far) set(err error) {
+func (f *remoteStore) set(err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.fail = err
 }
 
-func replicationWorld(t *testing.T) (*world, *far) {
-	f := &far{names: []string{"away"}}
+func replicationWorld(t *testing.T) (*world, *remoteStore) {
+	f := &remoteStore{names: []string{"away"}}
 	w := newWorld(t, func(c *object.Config) { c.Replicator, c.Workers = f, true })
 	w.versioned("src")
 	w.versioned("dst")
@@ -124,7 +124,7 @@ func (w *world) status(key string, want object.ReplicationStatus) *object.GetRes
 	}
 }
 
-func TestReplicationHere(t *testing.T) {
+func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, _ := replicationWorld(t)
 		w.put("src", "before", []byte("x"))
@@ -186,7 +186,7 @@ func TestReplicationHere(t *testing.T) {
 	})
 }
 
-func TestReplicationAway(t *testing.T) {
+func TestRemoteReplicationSurvivesOutagesAndRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f := replicationWorld(t)
 		f.set(errDown)

@@ -283,8 +283,8 @@ func text(b object.Body) string {
 
 var errReader = errors.New("the client went away")
 
-// ownerNote returns the back reference that a device stores for a blob.
-func ownerNote(t testing.TB, w *world, ref blobref.Ref) blobref.BackRef {
+// backRefOf returns the back reference that a device stores for a blob.
+func backRefOf(t testing.TB, w *world, ref blobref.Ref) blobref.BackRef {
 	t.Helper()
 	in, err := w.dev.Stat(ctx, ref)
 	must(t, err)

@@ -57,9 +57,9 @@ func (s *Service) setTags(ctx context.Context, who *iam.Principal, action, bucke
 	if err := checkTags(s.dialect, tags, tagging.MaxOfObject); err != nil {
 		return "", err
 	}
-	outer := ""
+	changedVersion := ""
 	err = s.writer.updateMetadata(ctx, who, b, key, version, func(tx *keyTx, f found) error {
-		outer = f.versionID(tx.b.Versioning)
+		changedVersion = f.versionID(tx.b.Versioning)
 		f.Detail.Tags = tagging.Pairs(tags)
 		why := eventCause{bucketconfig.EventTagged, who}
 		if tags == nil {
@@ -69,5 +69,5 @@ func (s *Service) setTags(ctx context.Context, who *iam.Principal, action, bucke
 		tx.replicateAgain(f.record)
 		return nil
 	})
-	return outer, err
+	return changedVersion, err
 }

@@ -45,11 +45,11 @@ func (s *Service) updateEncryption(ctx context.Context, who *iam.Principal, in *
 		return errs.New(errs.NotImplemented, "", "There is no key service")
 	}
 	k, err := s.kms.Resolve(ctx, b.Owner.AccountID, in.KeyARN)
-	absentElsewhere := errs.ReasonOf(err) == kms.NotFound && kms.Foreign(b.Owner.AccountID, in.KeyARN) // refused like a key that exists
-	if err != nil && !absentElsewhere {
+	foreignKeyMissing := errs.ReasonOf(err) == kms.NotFound && kms.Foreign(b.Owner.AccountID, in.KeyARN) // refused like a key that exists
+	if err != nil && !foreignKeyMissing {
 		return err
 	}
-	if absentElsewhere || k.Account != b.Owner.AccountID && !k.Shared {
+	if foreignKeyMissing || k.Account != b.Owner.AccountID && !k.Shared {
 		return errs.New(errs.Denied, AccessDenied, "The AWS KMS key in the request must be owned by the same account as the bucket. "+
 			"Modify the request to specify a KMS key from the same account, and then try again.")
 	}

@@ -116,8 +116,8 @@ func (s *UploadService) storePart(ctx context.Context, b *bucket, key string, u 
 	if sealKey != nil {
 		src.cipher = newBodyCipher(sealKey, p.WriteID, encryptionLayers(&u.Detail))
 	}
-	note := rows.BackRef{Bucket: b.ID, Key: key, WriteID: p.WriteID, Upload: u.id, Number: number}
-	pl := blobPlacer{bucket: b.ID, key: key, id: p.WriteID, owner: note.Encode()}
+	backRef := rows.BackRef{Bucket: b.ID, Key: key, WriteID: p.WriteID, Upload: u.id, Number: number}
+	pl := blobPlacer{bucket: b.ID, key: key, id: p.WriteID, owner: backRef.Encode()}
 	s.leases.AcquireWrite(p.WriteID)
 	defer s.leases.ReleaseWrite(p.WriteID)
 	src.compute = []checksum.Algorithm{u.algorithm()}
@@ -133,10 +133,10 @@ func (s *UploadService) storePart(ctx context.Context, b *bucket, key string, u 
 	p.Modified = time.Now().UnixMilli()
 	data := p.Encode()
 	row := rows.PartKey(b.ID, key, u.id, number)
-	done := settled
-	err = s.catalog.commitIn(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
+	done := nothingReserved
+	err = s.catalog.commitToBucket(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
 		done(false) // for the previous attempt, which failed
-		done = settled
+		done = nothingReserved
 		if _, err := s.index.findUpload(ctx, b, key, u.id.String()); err != nil {
 			return err
 		}
@@ -158,7 +158,7 @@ func (s *UploadService) storePart(ctx context.Context, b *bucket, key string, u 
 		batch.Put(row, data)
 		batch.Put(rows.EpochKey(b.ID, key, u.id), p.WriteID[:])
 		batch.Add(rows.CounterKey(b.ID, rows.CntUploadBytes), grown)
-		reserved, err := s.quotas.within(ctx, b, batch, growth{parts: grown})
+		reserved, err := s.quotas.reserve(ctx, b, batch, growth{parts: grown})
 		if err == nil {
 			done = reserved
 		}

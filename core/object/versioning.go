@@ -40,7 +40,7 @@ func (s *ConfigService) setVersioning(ctx context.Context, who *iam.Principal, n
 		return errs.New(errs.Conflict, InvalidBucketState, "A replication configuration is present on this bucket, so you cannot change "+
 			"the versioning state. To change the versioning state, first delete the replication configuration.").On(name)
 	}
-	err = s.catalog.commitIn(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
+	err = s.catalog.commitToBucket(ctx, b, b.shards.Home(), func(b *bucket, batch *kv.Batch) error {
 		if b.Lock.Enabled && v != VersioningEnabled {
 			return errs.New(errs.Conflict, InvalidBucketState,
 				"An Object Lock configuration is present on this bucket, so the versioning state cannot be changed.").On(name)

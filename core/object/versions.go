@@ -31,7 +31,7 @@ func (tx *keyTx) assignVersionID(r *record, id rows.VersionID) {
 	if !after.Before(id) {
 		id = rows.NewVersionID(tx.now, after)
 	}
-	r.ID, tx.made = id, id
+	r.ID, tx.newVersion = id, id
 	r.Modified = max(tx.now.UnixMilli(), after.Time().UnixMilli())
 	if r.replicaOf != nil && r.ID == r.replicaOf.ID {
 		r.Modified = r.replicaOf.Modified

@@ -215,7 +215,7 @@ func (wr *writer) checkNewObject(key string, meta []Meta, tags []tagging.Tag, cl
 // dropUpload aborts an upload and enqueues the blobs of its parts for the collector. Unless initiated is zero, the upload
 // must have been created in that second.
 func (wr *writer) dropUpload(ctx context.Context, b *bucket, key, uploadID string, initiated time.Time) error {
-	return wr.catalog.commitIn(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
+	return wr.catalog.commitToBucket(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
 		u, err := wr.index.findUpload(ctx, b, key, uploadID)
 		if err != nil {
 			return err

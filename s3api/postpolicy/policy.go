@@ -56,7 +56,7 @@ func Parse(encoded string) (*Policy, error) {
 	}
 	var expiration *string
 	var conditions *[]json.RawMessage
-	if member(doc["expiration"], &expiration) != nil || member(doc["conditions"], &conditions) != nil {
+	if decodeField(doc["expiration"], &expiration) != nil || decodeField(doc["conditions"], &conditions) != nil {
 		return nil, fmt.Errorf("%w: Invalid JSON", ErrDocument)
 	}
 	switch {
@@ -79,8 +79,8 @@ func Parse(encoded string) (*Policy, error) {
 	return p, nil
 }
 
-// member decodes a member of a document. It does nothing if the member is missing.
-func member(raw json.RawMessage, into any) error {
+// decodeField decodes a member of a document. It does nothing if the member is missing.
+func decodeField(raw json.RawMessage, into any) error {
 	if raw == nil {
 		return nil
 	}

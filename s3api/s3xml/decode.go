@@ -30,7 +30,7 @@ var ErrMalformed = errors.New("s3xml: malformed document")
 // ignored, because clients use different ones. Unlike encoding/xml, Decode returns an error for elements that v has no field
 // for, and for anything but white space and comments after the root element.
 func Decode(data []byte, root string, v any) error {
-	g := &guard{d: newDecoder(data), root: root, text: maxText, shape: shapeOf(reflect.TypeOf(v))}
+	g := &tokenFilter{d: newDecoder(data), root: root, text: maxText, shape: shapeOf(reflect.TypeOf(v))}
 	if r, ok := v.(TextLimiter); ok {
 		g.text = r.MaxText()
 	}
@@ -68,8 +68,8 @@ func newDecoder(data []byte) *xml.Decoder {
 	return d
 }
 
-// guard is an xml.TokenReader that returns an error for tokens that requests must not have.
-type guard struct {
+// tokenFilter is an xml.TokenReader that returns an error for tokens that requests must not have.
+type tokenFilter struct {
 	d        *xml.Decoder
 	root     string
 	text     int // maximum length of a text in bytes
@@ -81,7 +81,7 @@ type guard struct {
 }
 
 // Token returns the next token of the document, without its namespaces.
-func (g *guard) Token() (xml.Token, error) {
+func (g *tokenFilter) Token() (xml.Token, error) {
 	t, err := g.d.Token()
 	if err != nil {
 		return t, err

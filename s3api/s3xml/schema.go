@@ -41,7 +41,7 @@ type Node struct {
 // Parse parses a document and checks it against the description of its root element. The children of each node are in the
 // order of the description.
 func Parse(data []byte, root Element) (*Node, error) {
-	g := &guard{d: newDecoder(data), root: root.Name, text: maxText}
+	g := &tokenFilter{d: newDecoder(data), root: root.Name, text: maxText}
 	for {
 		t, err := g.Token()
 		if err != nil {
@@ -74,7 +74,7 @@ func Parse(data []byte, root Element) (*Node, error) {
 }
 
 // parse parses the content of an element up to its end tag.
-func (e *Element) parse(g *guard) (*Node, error) {
+func (e *Element) parse(g *tokenFilter) (*Node, error) {
 	n := &Node{Name: e.Name}
 	var text strings.Builder
 	for {

@@ -80,7 +80,7 @@ type inside struct {
 }
 
 // begin checks whether an element may begin here.
-func (g *guard) begin(name string) error {
+func (g *tokenFilter) begin(name string) error {
 	if g.shape == nil {
 		return nil
 	}
@@ -107,7 +107,7 @@ func (g *guard) begin(name string) error {
 }
 
 // within checks whether the current element may contain text.
-func (g *guard) within(text []byte) error {
+func (g *tokenFilter) within(text []byte) error {
 	if len(g.open) == 0 || len(bytes.TrimSpace(text)) == 0 {
 		return nil
 	}
@@ -120,7 +120,7 @@ func (g *guard) within(text []byte) error {
 }
 
 // end checks the current element at its end tag.
-func (g *guard) end() error {
+func (g *tokenFilter) end() error {
 	if len(g.open) == 0 {
 		return nil
 	}

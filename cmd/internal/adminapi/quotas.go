@@ -43,7 +43,7 @@ func (h *handler) setQuota(r *http.Request) (any, error) {
 
 // quotaOf returns the quota of a bucket or, if bucket is empty, of an account.
 func (h *handler) quotaOf(ctx context.Context, bucket, account string) (Quota, error) {
-	var u object.QuotaUse
+	var u object.QuotaUsage
 	var err error
 	if bucket != "" {
 		u, err = h.Objects.Quotas.BucketQuota(ctx, bucket)
@@ -53,7 +53,7 @@ func (h *handler) quotaOf(ctx context.Context, bucket, account string) (Quota, e
 	return adminQuota(&u), err
 }
 
-func adminQuota(u *object.QuotaUse) Quota {
+func adminQuota(u *object.QuotaUsage) Quota {
 	return Quota{
 		Bucket: u.Bucket, AccountID: u.Account, MaxObjects: u.Objects, MaxBytes: u.Bytes,
 		UsedObjects: u.Used.Objects, UsedBytes: u.Used.Bytes,
@@ -63,7 +63,7 @@ func adminQuota(u *object.QuotaUse) Quota {
 func (h *handler) quota(r *http.Request) (any, error) {
 	bucket, account := r.URL.Query().Get("bucket"), r.URL.Query().Get("account")
 	if bucket == "" && account == "" {
-		all, err := h.Objects.Quotas.Quotas(r.Context())
+		all, err := h.Objects.Quotas.List(r.Context())
 		out := make([]Quota, len(all))
 		for i := range all {
 			out[i] = adminQuota(&all[i])

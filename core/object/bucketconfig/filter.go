@@ -86,8 +86,8 @@ func hasTag(flat []string, t tagging.Tag) bool {
 
 func (f *Filter) validate() error {
 	n := len(f.Tags)
-	for _, there := range [...]bool{f.Prefix != nil, f.GreaterThan != nil, f.LessThan != nil} {
-		if there {
+	for _, present := range [...]bool{f.Prefix != nil, f.GreaterThan != nil, f.LessThan != nil} {
+		if present {
 			n++
 		}
 	}

@@ -97,8 +97,8 @@ func (r *LifecycleRule) validate() error {
 
 func (e *Expiration) validate(tagged bool) error {
 	n := 0
-	for _, there := range [...]bool{e.Days != nil, e.Date != nil, e.Markers != nil} {
-		if there {
+	for _, present := range [...]bool{e.Days != nil, e.Date != nil, e.Markers != nil} {
+		if present {
 			n++
 		}
 	}

@@ -65,7 +65,7 @@ func (c *referenceSearch) inCurrent() (bool, error) { return c.inRow(rows.Object
 // inItsVersion checks the noncurrent version that the blob was written for. That is the version of the write itself, or the
 // one that completing the upload created.
 func (c *referenceSearch) inItsVersion() (bool, error) {
-	made := c.WriteID
+	versionID := c.WriteID
 	if !c.Upload.IsZero() {
 		v, err := c.view.Get(rows.DoneKey(c.Bucket, c.Key, c.Upload))
 		if errors.Is(err, kv.ErrNotFound) {
@@ -77,9 +77,9 @@ func (c *referenceSearch) inItsVersion() (bool, error) {
 		if err := rows.Decode(v.Data, &done); err != nil {
 			return false, err
 		}
-		copy(made[:], done.ID)
+		copy(versionID[:], done.ID)
 	}
-	return c.inRow(rows.VersionKey(c.Bucket, c.Key, made))
+	return c.inRow(rows.VersionKey(c.Bucket, c.Key, versionID))
 }
 
 // inParts checks the part of an upload that is not completed.

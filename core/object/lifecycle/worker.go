@@ -29,15 +29,15 @@ type Config struct {
 
 // Worker applies lifecycle rules, to one bucket at a time. It is safe for concurrent use.
 type Worker struct {
-	cfg  Config
-	turn chan struct{} // holds an element during a pass
+	cfg      Config
+	passLock chan struct{} // holds an element during a pass
 
 	mu     sync.Mutex
 	totals Result
 }
 
 // New returns a worker that does nothing until Run or RunOnce is called.
-func New(cfg Config) *Worker { return &Worker{cfg: cfg, turn: make(chan struct{}, 1)} }
+func New(cfg Config) *Worker { return &Worker{cfg: cfg, passLock: make(chan struct{}, 1)} }
 
 // Totals returns what was done since the start.
 func (w *Worker) Totals() Result {
@@ -71,12 +71,12 @@ func (w *Worker) RunOnce(ctx context.Context) (Result, error) { return w.passOve
 // that fails does not keep the others from their pass.
 func (w *Worker) passOverBuckets(ctx context.Context, force bool) (res Result, _ error) {
 	select {
-	case w.turn <- struct{}{}:
+	case w.passLock <- struct{}{}:
 	case <-ctx.Done():
 		return res, ctx.Err()
 	}
 	defer func() {
-		<-w.turn
+		<-w.passLock
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		w.totals.Add(res)

@@ -8,9 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestAmazonAnswers sends requests of real clients and of public test suites. The expected responses are those of Amazon,
+// TestResponsesMatchAmazon sends requests of real clients and of public test suites. The expected responses are those of Amazon,
 // and each has its source.
-func TestAmazonAnswers(t *testing.T) {
+func TestResponsesMatchAmazon(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.do("PUT", "/bkt/empty", "")

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// selectTurn is how long a query may run while others wait.
-const selectTurn = 50 * time.Millisecond
+// selectTimeSlice is how long a query may run while others wait.
+const selectTimeSlice = 50 * time.Millisecond
 
 // selects limits the queries of SelectObjectContent: how many there are, because of their memory, and how many run at the
 // same time. At least one processor remains for other requests.
@@ -21,15 +21,15 @@ type selects struct {
 	running   chan struct{}
 }
 
-func newSelects(most int) *selects {
+func newSelects(limit int) *selects {
 	return &selects{
-		open: make(chan struct{}, most), anonymous: make(chan struct{}, max(most/4, 1)),
+		open: make(chan struct{}, limit), anonymous: make(chan struct{}, max(limit/4, 1)),
 		running: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1)),
 	}
 }
 
-// selectPlace is the place of one query.
-type selectPlace struct {
+// selectSlot is the slot of one query.
+type selectSlot struct {
 	all       *selects
 	anonymous bool
 	since     time.Time // start of the current turn
@@ -38,8 +38,8 @@ type selectPlace struct {
 	once      sync.Once
 }
 
-// enter returns a place for a query. If there is none, it returns an error. The caller must call leave.
-func (s *selects) enter(anonymous bool) (*selectPlace, error) {
+// enter returns a slot for a query. If there is none, it returns an error. The caller must call leave.
+func (s *selects) enter(anonymous bool) (*selectSlot, error) {
 	busy := &s3err.Error{Code: "Busy", Message: "The service is unavailable. Try again later.", Status: http.StatusServiceUnavailable}
 	if anonymous {
 		select {
@@ -50,7 +50,7 @@ func (s *selects) enter(anonymous bool) (*selectPlace, error) {
 	}
 	select {
 	case s.open <- struct{}{}:
-		return &selectPlace{all: s, anonymous: anonymous}, nil
+		return &selectSlot{all: s, anonymous: anonymous}, nil
 	default:
 		if anonymous {
 			<-s.anonymous
@@ -59,7 +59,7 @@ func (s *selects) enter(anonymous bool) (*selectPlace, error) {
 	}
 }
 
-func (p *selectPlace) leave() {
+func (p *selectSlot) leave() {
 	p.once.Do(func() {
 		<-p.all.open
 		if p.anonymous {
@@ -69,7 +69,7 @@ func (p *selectPlace) leave() {
 }
 
 // begin waits until the query may run.
-func (p *selectPlace) begin(ctx context.Context) error {
+func (p *selectSlot) begin(ctx context.Context) error {
 	select {
 	case p.all.running <- struct{}{}:
 		p.since, p.computing = time.Now(), true
@@ -79,7 +79,7 @@ func (p *selectPlace) begin(ctx context.Context) error {
 	}
 }
 
-func (p *selectPlace) end() {
+func (p *selectSlot) end() {
 	if p.computing {
 		p.computing = false
 		<-p.all.running
@@ -88,9 +88,9 @@ func (p *selectPlace) end() {
 
 // pause is called regularly while a query runs. It lets other queries run if this one has used up its turn. It returns an
 // error if ctx is done.
-func (p *selectPlace) pause(ctx context.Context) error {
+func (p *selectSlot) pause(ctx context.Context) error {
 	p.paused = true
-	if err := ctx.Err(); err != nil || !p.computing || time.Since(p.since) < selectTurn {
+	if err := ctx.Err(); err != nil || !p.computing || time.Since(p.since) < selectTimeSlice {
 		return err
 	}
 	p.end()
