@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// catalog finds buckets by name or ID, caches their state, and commits changes that are conditioned on that state. It does
-// not authorize.
+// catalog finds buckets by name or ID, caches their state, and commits changes that are conditioned on that state. It
+// does not authorize.
 type catalog struct {
 	kv     kv.Store
 	shards *rows.ShardMap
@@ -92,8 +92,8 @@ func (ct *catalog) readBucketByName(ctx context.Context, name string) (*bucket, 
 	return b, rev, nil
 }
 
-// readBucketState reads the bucket state row and returns the complete state of a bucket. A bucket without that row is being
-// created or deleted, and does not exist for callers.
+// readBucketState reads the bucket state row and returns the complete state of a bucket. A bucket without that row is
+// being created or deleted, and does not exist for callers.
 func (ct *catalog) readBucketState(ctx context.Context, named Bucket, st *bucketConfigs) (*bucket, error) {
 	b := &bucket{
 		Bucket: named, shards: ct.shards.Bucket(named.ID), stateRow: rows.BucketStateKey(named.ID),
@@ -147,9 +147,9 @@ func (ct *catalog) sameBucket(ctx context.Context, name string, id rows.BucketID
 	return b, err
 }
 
-// refresh returns the current state of a bucket after a commit failed because b was stale. If the bucket was deleted and
-// created again under the same name, it returns a not-found error: the new bucket is another one, and the request was not
-// meant for it.
+// refresh returns the current state of a bucket after a commit failed because b was stale. If the bucket was deleted
+// and created again under the same name, it returns a not-found error: the new bucket is another one, and the request
+// was not meant for it.
 func (ct *catalog) refresh(ctx context.Context, b *bucket) (*bucket, error) {
 	if stale, err := ct.isStale(ctx, b); err != nil || !stale {
 		return b, err // the conflict had another reason
@@ -164,8 +164,8 @@ func (ct *catalog) refresh(ctx context.Context, b *bucket) (*bucket, error) {
 	return n, nil
 }
 
-// reread reads the current data of a bucket from the control shard. It returns an error if the bucket was deleted, even if
-// there is a new one of the same name.
+// reread reads the current data of a bucket from the control shard. It returns an error if the bucket was deleted, even
+// if there is a new one of the same name.
 func (ct *catalog) reread(ctx context.Context, b *bucket) (*bucket, revisions, error) {
 	now, rev, err := ct.readBucketByName(ctx, b.Name)
 	if err == nil && now.ID != b.ID {
@@ -177,8 +177,8 @@ func (ct *catalog) reread(ctx context.Context, b *bucket) (*bucket, revisions, e
 	return now, rev, err
 }
 
-// checkBucketExists returns an error if b was deleted. Callers use it before they report that something in b does not exist,
-// because another node may have deleted the bucket or created it again.
+// checkBucketExists returns an error if b was deleted. Callers use it before they report that something in b does not
+// exist, because another node may have deleted the bucket or created it again.
 func (ct *catalog) checkBucketExists(ctx context.Context, b *bucket) error {
 	_, err := ct.isStale(ctx, b)
 	return err
@@ -267,9 +267,11 @@ func (ct *catalog) accountAccess(ctx context.Context, account string) (bucketcon
 	return readAccountAccess(view, account)
 }
 
-// commitToBucket calls build and commits its batch to a shard of b, on the condition that the bucket state has not changed. After a
-// conflict it tries again with the current state, so build may run several times.
-func (ct *catalog) commitToBucket(ctx context.Context, b *bucket, shard kv.Shard, build func(b *bucket, batch *kv.Batch) error) error {
+// commitToBucket calls build and commits its batch to a shard of b, on the condition that the bucket state has not
+// changed. After a conflict it tries again with the current state, so build may run several times.
+func (ct *catalog) commitToBucket(
+	ctx context.Context, b *bucket, shard kv.Shard, build func(b *bucket, batch *kv.Batch) error,
+) error {
 	for conflicts := 0; ; conflicts++ {
 		var batch kv.Batch
 		if err := build(b, &batch); err != nil {
@@ -289,16 +291,18 @@ func (ct *catalog) commitToBucket(ctx context.Context, b *bucket, shard kv.Shard
 	}
 }
 
-// update commits a change to the rows of b in the control shard, and removes b from the cache. After a conflict it calls
-// plan again. Errors have no operation yet; the caller names it.
+// update commits a change to the rows of b in the control shard, and removes b from the cache. After a conflict it
+// calls plan again. Errors have no operation yet; the caller names it.
 func (ct *catalog) update(ctx context.Context, b *bucket, plan func(*kv.Batch) error) error {
 	defer ct.cache.drop(b.Name)
 	return controlstore.Update(ctx, ct.kv, "", func(batch *kv.Batch) error { return failed("", b.Name, plan(batch)) })
 }
 
-// writeBucketConfig writes a document, or deletes it if data is nil. It returns an error if the bucket no longer exists, or if
-// allowed refuses the current settings.
-func (ct *catalog) writeBucketConfig(ctx context.Context, b *bucket, k BucketConfig, data []byte, allowed func(*bucketConfigs) error) error {
+// writeBucketConfig writes a document, or deletes it if data is nil. It returns an error if the bucket no longer
+// exists, or if allowed refuses the current settings.
+func (ct *catalog) writeBucketConfig(
+	ctx context.Context, b *bucket, k BucketConfig, data []byte, allowed func(*bucketConfigs) error,
+) error {
 	return ct.update(ctx, b, func(batch *kv.Batch) error {
 		now, rev, err := ct.reread(ctx, b)
 		if err != nil {
@@ -330,7 +334,9 @@ func (ct *catalog) writeBucketConfig(ctx context.Context, b *bucket, k BucketCon
 }
 
 // changeBucketRecord changes the record of a bucket in the control shard.
-func (ct *catalog) changeBucketRecord(ctx context.Context, b *bucket, change func(*rows.Bucket, *kv.Batch) error) error {
+func (ct *catalog) changeBucketRecord(
+	ctx context.Context, b *bucket, change func(*rows.Bucket, *kv.Batch) error,
+) error {
 	return ct.update(ctx, b, func(batch *kv.Batch) error {
 		v, err := ct.kv.Get(ctx, kv.Control, rows.NameKey(b.Name))
 		if errors.Is(err, kv.ErrNotFound) {

@@ -25,8 +25,8 @@ type found struct {
 	latest bool
 }
 
-// find returns the version of a key with a version ID, as clients send it; "" is the current version. It also returns delete
-// markers.
+// find returns the version of a key with a version ID, as clients send it; "" is the current version. It also returns
+// delete markers.
 func (ix *index) find(ctx context.Context, b *bucket, key, version string) (found, error) {
 	var want rows.VersionID
 	if version != "" && version != rows.NullVersion {
@@ -66,8 +66,8 @@ func (ix *index) find(ctx context.Context, b *bucket, key, version string) (foun
 				}
 			}
 		}
-		// A version may have become noncurrent, or current again, between the two reads. So it is absent only if the row has
-		// not changed.
+		// A version may have become noncurrent, or current again, between the two reads. So it is absent only if the
+		// row has not changed.
 		if version == "" || v.Revision == last {
 			return found{}, ix.absent(ctx, b, key, version)
 		}
@@ -83,7 +83,8 @@ func (ix *index) newRecord() *record {
 	return new(record)
 }
 
-// release makes the record of a version available for reuse. The caller must not use f or anything it refers to after that.
+// release makes the record of a version available for reuse. The caller must not use f or anything it refers to after
+// that.
 func (ix *index) release(f found) {
 	*f.record = record{}
 	ix.records.Put(f.record)
@@ -136,7 +137,9 @@ func (ix *index) moved(ctx context.Context, b *bucket, key string, f found) bool
 }
 
 // readVersion reads the row of a noncurrent version. The record is nil if the row does not exist.
-func (ix *index) readVersion(ctx context.Context, b *bucket, key string, row []byte) (*record, []byte, kv.Index, error) {
+func (ix *index) readVersion(
+	ctx context.Context, b *bucket, key string, row []byte,
+) (*record, []byte, kv.Index, error) {
 	v, err := ix.kv.Get(ctx, b.shards.Of(key), row)
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, nil, 0, nil
@@ -161,7 +164,9 @@ func (ix *index) manifestOf(ctx context.Context, b *bucket, key string, id rows.
 	})
 }
 
-func (ix *index) readAnnotation(ctx context.Context, b *bucket, key string, r *record, name string) (*annotation, error) {
+func (ix *index) readAnnotation(
+	ctx context.Context, b *bucket, key string, r *record, name string,
+) (*annotation, error) {
 	if r.AnnotationSet().Count == 0 {
 		return nil, nil
 	}
@@ -176,7 +181,10 @@ func (ix *index) readAnnotation(ctx context.Context, b *bucket, key string, r *r
 }
 
 // eachAnnotation calls fn for the annotations of r, sorted by name and beginning at from, until fn returns an error.
-func (ix *index) eachAnnotation(ctx context.Context, b *bucket, key string, r *record, from string, fn func(view kv.View, name string, a *annotation) error) error {
+func (ix *index) eachAnnotation(
+	ctx context.Context, b *bucket, key string, r *record, from string,
+	fn func(view kv.View, name string, a *annotation) error,
+) error {
 	view, err := ix.kv.View(ctx, b.shards.Of(key))
 	if err != nil {
 		return err
@@ -215,9 +223,11 @@ func (ix *index) findUpload(ctx context.Context, b *bucket, key, uploadID string
 	return u, rows.Decode(v.Data, &u.Upload)
 }
 
-// uploadParts returns at most max parts of an upload, sorted by number and beginning at first. It also returns the revision
-// of the upload's epoch, the row that every new part changes. The revision is zero if there never was a part.
-func (ix *index) uploadParts(ctx context.Context, b *bucket, key string, id rows.VersionID, first, max int) ([]rows.UploadedPart, kv.Index, error) {
+// uploadParts returns at most max parts of an upload, sorted by number and beginning at first. It also returns the
+// revision of the upload's epoch, the row that every new part changes. The revision is zero if there never was a part.
+func (ix *index) uploadParts(
+	ctx context.Context, b *bucket, key string, id rows.VersionID, first, max int,
+) ([]rows.UploadedPart, kv.Index, error) {
 	view, err := ix.kv.View(ctx, b.shards.Of(key))
 	if err != nil {
 		return nil, 0, err

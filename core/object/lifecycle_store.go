@@ -34,7 +34,9 @@ func (s *lifecycleStore) Bucket(ctx context.Context, name string) (*lifecycle.Bu
 }
 
 // AbortUpload implements lifecycle.Objects.
-func (s *lifecycleStore) AbortUpload(ctx context.Context, in *lifecycle.Bucket, item lifecycle.Item) (done lifecycle.Result, _ error) {
+func (s *lifecycleStore) AbortUpload(
+	ctx context.Context, in *lifecycle.Bucket, item lifecycle.Item,
+) (done lifecycle.Result, _ error) {
 	b, err := s.catalog.sameBucket(ctx, in.Name, in.ID)
 	if err == nil {
 		err = s.writer.dropUpload(ctx, b, item.Key, item.ID.String(), time.Time{})
@@ -52,7 +54,9 @@ func (s *lifecycleStore) AbortUpload(ctx context.Context, in *lifecycle.Bucket, 
 
 // Apply implements lifecycle.Objects. It changes all versions in one commit. After a conflict, it changes each version
 // in its own transaction.
-func (s *lifecycleStore) Apply(ctx context.Context, in *lifecycle.Bucket, items []lifecycle.Item) (lifecycle.Result, error) {
+func (s *lifecycleStore) Apply(
+	ctx context.Context, in *lifecycle.Bucket, items []lifecycle.Item,
+) (lifecycle.Result, error) {
 	b, err := s.catalog.sameBucket(ctx, in.Name, in.ID)
 	if err != nil {
 		return lifecycle.Result{}, err
@@ -83,7 +87,9 @@ func (s *lifecycleStore) Apply(ctx context.Context, in *lifecycle.Bucket, items 
 }
 
 // applyTogether changes the versions of items in one commit, which is conditioned on all their rows.
-func (s *lifecycleStore) applyTogether(ctx context.Context, b *bucket, items []lifecycle.Item) (lifecycle.Result, error) {
+func (s *lifecycleStore) applyTogether(
+	ctx context.Context, b *bucket, items []lifecycle.Item,
+) (lifecycle.Result, error) {
 	var all kv.Batch
 	var done lifecycle.Result
 	var acts []LifecycleAction
@@ -173,8 +179,8 @@ func (tx *keyTx) applyLifecycle(item lifecycle.Item) (lifecycle.Result, error) {
 	return lifecycle.Result{}, errNoChange
 }
 
-// expire deletes the current version as a request without a version ID does, or removes a delete marker without noncurrent
-// versions.
+// expire deletes the current version as a request without a version ID does, or removes a delete marker without
+// noncurrent versions.
 func (tx *keyTx) expire() error {
 	if !tx.cur.Is(rows.FlagMarker) {
 		return tx.deleteCurrent(&DeleteResult{}, WriteConditions{})

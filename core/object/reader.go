@@ -49,7 +49,9 @@ func (rd *reader) info(ctx context.Context, b *bucket, key string, f found) Info
 }
 
 // open determines the part of the body that the request asks for, and opens it if withBody is set.
-func (rd *reader) open(ctx context.Context, who *iam.Principal, b *bucket, in *GetInput, f found, res *GetResult, withBody bool) error {
+func (rd *reader) open(
+	ctx context.Context, who *iam.Principal, b *bucket, in *GetInput, f found, res *GetResult, withBody bool,
+) error {
 	var m *rows.Manifest
 	if f.Is(rows.FlagManifest) && (withBody || in.PartNumber != 0) {
 		var err error
@@ -76,8 +78,8 @@ func (rd *reader) open(ctx context.Context, who *iam.Principal, b *bucket, in *G
 	return err
 }
 
-// absentPart returns the error for a reader without the right key. That is refusal, unless the part does not exist and the
-// dialect reports this first.
+// absentPart returns the error for a reader without the right key. That is refusal, unless the part does not exist and
+// the dialect reports this first.
 func (rd *reader) absentPart(ctx context.Context, b *bucket, in *GetInput, f found, refusal error) error {
 	if rd.dialect.AbsentPartInvalid && in.PartNumber != 0 {
 		if err := rd.open(ctx, nil, b, in, f, &GetResult{}, false); errs.ReasonOf(err) == InvalidPart {
@@ -87,8 +89,8 @@ func (rd *reader) absentPart(ctx context.Context, b *bucket, in *GetInput, f fou
 	return refusal
 }
 
-// openSource authorizes reading the source of a copy, checks its conditions and opens its body. The caller must close the
-// body.
+// openSource authorizes reading the source of a copy, checks its conditions and opens its body. The caller must close
+// the body.
 func (rd *reader) openSource(ctx context.Context, who *iam.Principal, in *CopyInput) (*copySource, error) {
 	if in.ChecksumAlgorithm != checksum.None && !in.ChecksumAlgorithm.Valid() {
 		return nil, invalidRequest("Checksum algorithm provided is unsupported.")

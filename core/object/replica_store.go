@@ -67,7 +67,9 @@ func (s *replicaStore) BucketByID(ctx context.Context, id rows.BucketID) (*repli
 }
 
 // Find implements replication.Objects.
-func (s *replicaStore) Find(ctx context.Context, in *replication.Bucket, key string, id rows.VersionID) (*replication.Version, error) {
+func (s *replicaStore) Find(
+	ctx context.Context, in *replication.Bucket, key string, id rows.VersionID,
+) (*replication.Version, error) {
 	_, f, err := s.original(ctx, in, key, id)
 	if err != nil {
 		return nil, err
@@ -76,7 +78,9 @@ func (s *replicaStore) Find(ctx context.Context, in *replication.Bucket, key str
 }
 
 // original returns the current state of a version that is being replicated, and of its bucket.
-func (s *replicaStore) original(ctx context.Context, in *replication.Bucket, key string, id rows.VersionID) (*bucket, found, error) {
+func (s *replicaStore) original(
+	ctx context.Context, in *replication.Bucket, key string, id rows.VersionID,
+) (*bucket, found, error) {
 	b, err := s.catalog.sameBucket(ctx, in.Name, in.ID)
 	if err != nil {
 		return nil, found{}, err
@@ -86,7 +90,9 @@ func (s *replicaStore) original(ctx context.Context, in *replication.Bucket, key
 }
 
 // WriteReplica implements replication.Objects.
-func (s *replicaStore) WriteReplica(ctx context.Context, in *replication.Bucket, v *replication.Version, dst *replication.LocalDestination) error {
+func (s *replicaStore) WriteReplica(
+	ctx context.Context, in *replication.Bucket, v *replication.Version, dst *replication.LocalDestination,
+) error {
 	key := v.Key
 	b, f, err := s.original(ctx, in, key, v.ID)
 	if err != nil {
@@ -153,9 +159,9 @@ func (s *replicaStore) WriteReplica(ctx context.Context, in *replication.Bucket,
 	return err
 }
 
-// replicaEncryption returns the encryption of a replica: that of the original, with kmsKey instead of another key of the
-// key service. If the original is not encrypted, the default of the destination applies. Source: S3 User Guide, "How
-// default bucket encryption affects replication".
+// replicaEncryption returns the encryption of a replica: that of the original, with kmsKey instead of another key of
+// the key service. If the original is not encrypted, the default of the destination applies. Source: S3 User Guide,
+// "How default bucket encryption affects replication".
 func replicaEncryption(original *record, kmsKey string) Encryption {
 	switch m := EncryptionMethod(original.Detail.Enc); {
 	case m.usesKMS():
@@ -167,7 +173,9 @@ func replicaEncryption(original *record, kmsKey string) Encryption {
 }
 
 // Open implements replication.Objects.
-func (s *replicaStore) Open(ctx context.Context, who *iam.Principal, in *replication.Bucket, v *replication.Version) (*replication.Replica, error) {
+func (s *replicaStore) Open(
+	ctx context.Context, who *iam.Principal, in *replication.Bucket, v *replication.Version,
+) (*replication.Replica, error) {
 	src, err := s.reader.openSource(ctx, who, &CopyInput{SrcBucket: in.Name, SrcKey: v.Key, SrcVersionID: v.ID.String(), forReplica: true})
 	if err != nil {
 		return nil, err
@@ -199,7 +207,9 @@ func (s *replicaStore) Open(ctx context.Context, who *iam.Principal, in *replica
 }
 
 // OpenAnnotation implements replication.Objects.
-func (s *replicaStore) OpenAnnotation(ctx context.Context, who *iam.Principal, in *replication.Bucket, v *replication.Version, name string) (io.ReadCloser, int64, error) {
+func (s *replicaStore) OpenAnnotation(
+	ctx context.Context, who *iam.Principal, in *replication.Bucket, v *replication.Version, name string,
+) (io.ReadCloser, int64, error) {
 	a, payload, err := s.originalAnnotation(ctx, who, in, v, name)
 	if err != nil {
 		return nil, 0, err
@@ -207,9 +217,11 @@ func (s *replicaStore) OpenAnnotation(ctx context.Context, who *iam.Principal, i
 	return payload, a.Size, nil
 }
 
-// originalAnnotation opens an annotation that is being replicated. It returns outbox.ErrDrop if the annotation was deleted,
-// which is not replicated, or replaced, which has an entry of its own.
-func (s *replicaStore) originalAnnotation(ctx context.Context, who *iam.Principal, in *replication.Bucket, v *replication.Version, name string) (*annotation, Body, error) {
+// originalAnnotation opens an annotation that is being replicated. It returns outbox.ErrDrop if the annotation was
+// deleted, which is not replicated, or replaced, which has an entry of its own.
+func (s *replicaStore) originalAnnotation(
+	ctx context.Context, who *iam.Principal, in *replication.Bucket, v *replication.Version, name string,
+) (*annotation, Body, error) {
 	b, f, err := s.original(ctx, in, v.Key, v.ID)
 	if err != nil {
 		return nil, nil, err
@@ -230,7 +242,9 @@ func (s *replicaStore) originalAnnotation(ctx context.Context, who *iam.Principa
 }
 
 // WriteAnnotation implements replication.Objects.
-func (s *replicaStore) WriteAnnotation(ctx context.Context, in *replication.Bucket, v *replication.Version, name string, dst *replication.LocalDestination) error {
+func (s *replicaStore) WriteAnnotation(
+	ctx context.Context, in *replication.Bucket, v *replication.Version, name string, dst *replication.LocalDestination,
+) error {
 	a, payload, err := s.originalAnnotation(ctx, &dst.Reader, in, v, name)
 	if err != nil {
 		return err
@@ -255,7 +269,9 @@ func (s *replicaStore) WriteAnnotation(ctx context.Context, in *replication.Buck
 }
 
 // RecordResult implements replication.Objects.
-func (s *replicaStore) RecordResult(ctx context.Context, in *replication.Bucket, e *outbox.Entry, replicated bool) error {
+func (s *replicaStore) RecordResult(
+	ctx context.Context, in *replication.Bucket, e *outbox.Entry, replicated bool,
+) error {
 	b, err := s.catalog.sameBucket(ctx, in.Name, in.ID)
 	if err != nil {
 		return err
@@ -272,9 +288,11 @@ func (s *replicaStore) RecordResult(ctx context.Context, in *replication.Bucket,
 	return s.recordReplicationStatus(ctx, b, e.Key, id, e.Row, status)
 }
 
-// recordReplicationStatus records in a version that a destination has stored or refused it. The same commit removes the row
-// that asked for it from the outbox, so each row counts once.
-func (s *replicaStore) recordReplicationStatus(ctx context.Context, b *bucket, key string, id rows.VersionID, rowKey []byte, status ReplicationStatus) error {
+// recordReplicationStatus records in a version that a destination has stored or refused it. The same commit removes the
+// row that asked for it from the outbox, so each row counts once.
+func (s *replicaStore) recordReplicationStatus(
+	ctx context.Context, b *bucket, key string, id rows.VersionID, rowKey []byte, status ReplicationStatus,
+) error {
 	err := s.writer.change(ctx, b, key, func(tx *keyTx) error {
 		if _, err := s.kv.Get(ctx, tx.shard(), rowKey); errors.Is(err, kv.ErrNotFound) {
 			return errNoChange
@@ -312,9 +330,11 @@ func (s *replicaStore) recordReplicationStatus(ctx context.Context, b *bucket, k
 	return err
 }
 
-// recordAnnotationStatus records in an annotation that a destination has stored or refused it. The same commit removes the
-// row that asked for it from the outbox.
-func (s *replicaStore) recordAnnotationStatus(ctx context.Context, b *bucket, r *rows.Outbox, rowKey []byte, status ReplicationStatus) error {
+// recordAnnotationStatus records in an annotation that a destination has stored or refused it. The same commit removes
+// the row that asked for it from the outbox.
+func (s *replicaStore) recordAnnotationStatus(
+	ctx context.Context, b *bucket, r *rows.Outbox, rowKey []byte, status ReplicationStatus,
+) error {
 	var id rows.VersionID
 	copy(id[:], r.ID)
 	owner := rootOf(b.Owner)

@@ -23,8 +23,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Service implements the requests on objects and their versions, and its fields implement the other requests. Everything is
-// safe for concurrent use.
+// Service implements the requests on objects and their versions, and its fields implement the other requests.
+// Everything is safe for concurrent use.
 type Service struct {
 	Buckets     *BucketService
 	Configs     *ConfigService

@@ -18,9 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// writer commits changes to the versions and uploads of a key, together with their counters, collector entries and outbox
-// entries. Its callers have authorized the request. It checks only the permissions that depend on the request's lock
-// or on the version that a commit replaces.
+// writer commits changes to the versions and uploads of a key, together with their counters, collector entries and
+// outbox entries. Its callers have authorized the request. It checks only the permissions that depend on the request's
+// lock or on the version that a commit replaces.
 type writer struct {
 	kv          kv.Store
 	catalog     *catalog
@@ -37,8 +37,8 @@ type writer struct {
 	keyLocks    stripes // for writers of one key, used after conflicts
 }
 
-// change calls fn and commits its batch. After a conflict it does so again, so fn may run several times, each time with the
-// current state.
+// change calls fn and commits its batch. After a conflict it does so again, so fn may run several times, each time with
+// the current state.
 func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx *keyTx) error) error {
 	for conflicts := 0; ; conflicts++ {
 		if conflicts == queueAfter {
@@ -95,7 +95,9 @@ func (wr *writer) change(ctx context.Context, b *bucket, key string, fn func(tx 
 
 // store stores a body, encrypted as env says, and makes rec the current version of key. It sets the fields of rec that
 // depend on the body.
-func (wr *writer) store(ctx context.Context, b *bucket, key string, rec *record, src *bodySource, env *envelope, cond WriteConditions) (*PutResult, error) {
+func (wr *writer) store(
+	ctx context.Context, b *bucket, key string, rec *record, src *bodySource, env *envelope, cond WriteConditions,
+) (*PutResult, error) {
 	if src.cipher = env.newCipher(rows.VersionID{}); src.cipher != nil {
 		rec.Flags |= rows.FlagEncrypted
 		env.keep(&rec.Detail)
@@ -143,9 +145,11 @@ func (wr *writer) store(ctx context.Context, b *bucket, key string, rec *record,
 	return res, nil
 }
 
-// updateMetadata changes the metadata of a version without creating a new one. Version ID, body and time stay the same. change must
-// modify f.detail. After a conflict it is called again with the current state.
-func (wr *writer) updateMetadata(ctx context.Context, who *iam.Principal, b *bucket, key, version string, change func(tx *keyTx, f found) error) error {
+// updateMetadata changes the metadata of a version without creating a new one. Version ID, body and time stay the same.
+// change must modify f.detail. After a conflict it is called again with the current state.
+func (wr *writer) updateMetadata(
+	ctx context.Context, who *iam.Principal, b *bucket, key, version string, change func(tx *keyTx, f found) error,
+) error {
 	return wr.change(ctx, b, key, func(tx *keyTx) error {
 		f, err := wr.index.findObject(ctx, tx.b, key, version)
 		if err != nil {
@@ -159,8 +163,8 @@ func (wr *writer) updateMetadata(ctx context.Context, who *iam.Principal, b *buc
 				return err
 			}
 			if r == nil {
-				// The version was deleted, or has become the current one. In the second case the commit fails, because the
-				// current version has changed.
+				// The version was deleted, or has become the current one. In the second case the commit fails, because
+				// the current version has changed.
 				_, err := wr.index.findObject(ctx, tx.b, key, version)
 				return wr.access.hideNotFound(ctx, who, tx.b, key, err)
 			}
@@ -212,8 +216,8 @@ func (wr *writer) checkNewObject(key string, meta []Meta, tags []tagging.Tag, cl
 	return storageclass.Parse(class)
 }
 
-// dropUpload aborts an upload and enqueues the blobs of its parts for the collector. Unless initiated is zero, the upload
-// must have been created in that second.
+// dropUpload aborts an upload and enqueues the blobs of its parts for the collector. Unless initiated is zero, the
+// upload must have been created in that second.
 func (wr *writer) dropUpload(ctx context.Context, b *bucket, key, uploadID string, initiated time.Time) error {
 	return wr.catalog.commitToBucket(ctx, b, b.shards.Of(key), func(b *bucket, batch *kv.Batch) error {
 		u, err := wr.index.findUpload(ctx, b, key, uploadID)

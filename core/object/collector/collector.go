@@ -53,7 +53,9 @@ func (c *Collector) Due(ctx context.Context, now time.Time, max int) ([]repair.E
 	return entries, nil
 }
 
-func (c *Collector) dueIn(ctx context.Context, shard kv.Shard, leases bloblease.Snapshot, now time.Time, max int, entries []repair.Entry) ([]repair.Entry, error) {
+func (c *Collector) dueIn(
+	ctx context.Context, shard kv.Shard, leases bloblease.Snapshot, now time.Time, max int, entries []repair.Entry,
+) ([]repair.Entry, error) {
 	view, err := c.store.View(ctx, shard)
 	if err != nil {
 		return nil, err

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Live reports whether a blob is in use: a version or a part refers to it, a request may be reading it, or a write under way
-// may still commit it. It reports false only if it found the blob unused before, at least a grace period ago.
+// Live reports whether a blob is in use: a version or a part refers to it, a request may be reading it, or a write
+// under way may still commit it. It reports false only if it found the blob unused before, at least a grace period ago.
 func (c *Collector) Live(ctx context.Context, owner blobref.BackRef, ref blobref.Ref) (bool, error) {
 	n, err := rows.DecodeBackRef(owner)
 	if err != nil {
@@ -62,8 +62,8 @@ func (c *referenceSearch) inAnnotation() (bool, error) {
 // inCurrent checks the current version.
 func (c *referenceSearch) inCurrent() (bool, error) { return c.inRow(rows.ObjectKey(c.Bucket, c.Key)) }
 
-// inItsVersion checks the noncurrent version that the blob was written for. That is the version of the write itself, or the
-// one that completing the upload created.
+// inItsVersion checks the noncurrent version that the blob was written for. That is the version of the write itself, or
+// the one that completing the upload created.
 func (c *referenceSearch) inItsVersion() (bool, error) {
 	versionID := c.WriteID
 	if !c.Upload.IsZero() {
@@ -154,9 +154,9 @@ func hasRef(refs []blobref.Ref, ref blobref.Ref) bool {
 	return false
 }
 
-// orphanCandidates remembers blobs that nothing referred to when they were checked. Such a blob may belong to a version that
-// was replaced a moment ago, and that a request is about to read. So it is an orphan only if nothing refers to it after the
-// grace period, either. Until then the collector entry of a replaced version has removed its blobs.
+// orphanCandidates remembers blobs that nothing referred to when they were checked. Such a blob may belong to a version
+// that was replaced a moment ago, and that a request is about to read. So it is an orphan only if nothing refers to it
+// after the grace period, either. Until then the collector entry of a replaced version has removed its blobs.
 type orphanCandidates struct {
 	mu    sync.Mutex
 	since map[blobref.ID]time.Time

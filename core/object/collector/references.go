@@ -19,8 +19,8 @@ type Reference struct {
 	Key    string
 }
 
-// References calls fn for every blob that versions and parts of uploads refer to in a snapshot of an index shard. All of
-// these blobs must exist. A backup compares them with the blobs that it contains.
+// References calls fn for every blob that versions and parts of uploads refer to in a snapshot of an index shard. All
+// of these blobs must exist. A backup compares them with the blobs that it contains.
 func References(ctx context.Context, view kv.View, fn func(Reference) error) error {
 	w := references{ctx: ctx, view: view, fn: fn, names: make(map[rows.BucketID]string)}
 	for _, walk := range []struct {

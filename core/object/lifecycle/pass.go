@@ -109,8 +109,8 @@ func (p *pass) bucket(ctx context.Context) (*Bucket, error) {
 	return b, nil
 }
 
-// save stores the progress of the pass. It returns an error if the rules were replaced, or if another node is working on
-// them.
+// save stores the progress of the pass. It returns an error if the rules were replaced, or if another node is working
+// on them.
 func (p *pass) save(ctx context.Context) error {
 	var batch kv.Batch
 	batch.IfRevision(rows.LifecycleKey(p.name), p.rev)
@@ -123,8 +123,8 @@ func (p *pass) save(ctx context.Context) error {
 	return err
 }
 
-// scan reads the next chunk. It returns the items that are due in it, and the row where the next chunk begins, which is nil
-// at the end of the phase.
+// scan reads the next chunk. It returns the items that are due in it, and the row where the next chunk begins, which is
+// nil at the end of the phase.
 func (p *pass) scan(ctx context.Context, b *Bucket) (items []Item, next []byte, err error) {
 	fam, examine := byte(rows.FamVersion), p.noncurrent
 	switch p.state.Phase {
@@ -194,8 +194,8 @@ func (p *pass) noncurrent(view kv.View, b *Bucket, it kv.Iterator) (Item, bool, 
 	return item, item.Action(b.Rules, time.Now(), &r) != (bucketconfig.Action{}), nil
 }
 
-// beginKey prepares for the noncurrent versions of a key, beginning with version first. Newer ones may exist if the pass was
-// interrupted within the key. They are counted here, but not examined again.
+// beginKey prepares for the noncurrent versions of a key, beginning with version first. Newer ones may exist if the
+// pass was interrupted within the key. They are counted here, but not examined again.
 func (p *pass) beginKey(view kv.View, b *Bucket, key string, first rows.VersionID) error {
 	v, err := view.Get(rows.ObjectKey(b.ID, key))
 	if err != nil {

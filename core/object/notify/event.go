@@ -79,8 +79,8 @@ type lifecycleEvent struct {
 	} `json:"transitionEventData"`
 }
 
-// eventKey returns a key in the form that events have: URL-encoded as in a form. Amazon does not encode slashes; decoders
-// accept both.
+// eventKey returns a key in the form that events have: URL-encoded as in a form. Amazon does not encode slashes;
+// decoders accept both.
 func eventKey(key string) string { return strings.ReplaceAll(url.QueryEscape(key), "%2F", "/") }
 
 // eventOf returns the event for the target with an ID.

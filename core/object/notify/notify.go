@@ -96,7 +96,9 @@ func (s *Sender) GiveUp(_ context.Context, _ *outbox.Entry, cause error) error {
 
 // TestTargets sends a test message to each target of n, as Amazon does. It returns an error if a target cannot be
 // reached. requestID and hostID identify the request that puts the configuration.
-func (s *Sender) TestTargets(ctx context.Context, b *Bucket, n *bucketconfig.Notifications, requestID, hostID string) error {
+func (s *Sender) TestTargets(
+	ctx context.Context, b *Bucket, n *bucketconfig.Notifications, requestID, hostID string,
+) error {
 	message := testEvent{Service: "Amazon S3", Event: "s3:TestEvent", Time: time.Now().UTC().Format(eventTime),
 		Bucket: b.Name, RequestID: requestID, HostID: hostID}
 	data, err := json.Marshal(message)

@@ -1,8 +1,8 @@
 // Package outbox holds work that follows a commit: notifications to send and versions to replicate.
 //
 // It guarantees that the work is done at least once, because an entry is written in the commit that causes it and is
-// deleted after the work. Each receiver of each bucket has its own queue. The entries of a queue are processed in order,
-// and a receiver that does not respond delays no other queue.
+// deleted after the work. Each receiver of each bucket has its own queue. The entries of a queue are processed in
+// order, and a receiver that does not respond delays no other queue.
 //
 // It needs the index shards, and a [Handler] for each kind of queue. It may not know what an entry means.
 package outbox

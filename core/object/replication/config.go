@@ -17,7 +17,9 @@ type StoredConfig struct {
 
 // Prepare checks a configuration that a principal wants to put into a bucket, and returns the form to store. The caller
 // has checked that the principal may put configurations.
-func (w *Worker) Prepare(ctx context.Context, who iam.Principal, b *Bucket, r *bucketconfig.Replication) (*StoredConfig, error) {
+func (w *Worker) Prepare(
+	ctx context.Context, who iam.Principal, b *Bucket, r *bucketconfig.Replication,
+) (*StoredConfig, error) {
 	if who.Anonymous { // anonymous requests have no permissions to replicate with
 		return nil, errs.New(errs.Denied, iam.AccessDenied, "Access Denied").On(b.Name)
 	}
@@ -35,8 +37,8 @@ func (w *Worker) Prepare(ctx context.Context, who iam.Principal, b *Bucket, r *b
 	return &StoredConfig{Replication: *r, RequestedBy: &ref, ByRole: true}, nil
 }
 
-// checkDestination returns an error if the destination of a rule cannot hold replicas. It stores in the rule what kind of
-// destination it is.
+// checkDestination returns an error if the destination of a rule cannot hold replicas. It stores in the rule what kind
+// of destination it is.
 func (w *Worker) checkDestination(ctx context.Context, b *Bucket, r *bucketconfig.ReplicationRule) error {
 	name := r.Destination()
 	remote, err := w.hasTarget(ctx, b, name)

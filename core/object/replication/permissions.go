@@ -11,8 +11,8 @@ import (
 )
 
 // A replication configuration acts with the permissions of its role, as they are when a version is replicated. Those of
-// earlier versions of the server, whose role was only a name, act with the permissions of the principal that put them. A role
-// that is made later does not change this, because nobody was asked whether it may be passed.
+// earlier versions of the server, whose role was only a name, act with the permissions of the principal that put them.
+// A role that is made later does not change this, because nobody was asked whether it may be passed.
 
 const replicationService = "s3.amazonaws.com"
 
@@ -56,11 +56,12 @@ const ActionReadVersion = "s3:GetObjectVersionForReplication"
 
 const arnPrefix = "arn:aws:s3:::"
 
-// principals returns the principals whose permissions a configuration needs. All of them must be allowed to do something,
-// and the first one does it.
+// principals returns the principals whose permissions a configuration needs. All of them must be allowed to do
+// something, and the first one does it.
 //
 // Old configurations do not name the principal that put them. They use the permissions of the root user of the bucket's
-// account. But then all users that may put a configuration must have the permission, too, so that nobody gains any by it.
+// account. But then all users that may put a configuration must have the permission, too, so that nobody gains any by
+// it.
 func (w *Worker) principals(ctx context.Context, b *Bucket, conf *StoredConfig) ([]iam.Principal, error) {
 	if conf.ByRole {
 		p, err := w.assumeRole(ctx, b, conf.Role)
@@ -90,9 +91,11 @@ func allowEach(ctx context.Context, who []iam.Principal, b *Bucket, q Access) er
 	return nil
 }
 
-// authorizeReplication returns the principals that replicate a version by a rule, and the destination. to is nil if that is
-// in another store. It returns an error if they may not replicate the version.
-func (w *Worker) authorizeReplication(ctx context.Context, b *Bucket, conf *StoredConfig, rule *bucketconfig.ReplicationRule, v *Version) (who []iam.Principal, to *Bucket, err error) {
+// authorizeReplication returns the principals that replicate a version by a rule, and the destination. to is nil if
+// that is in another store. It returns an error if they may not replicate the version.
+func (w *Worker) authorizeReplication(
+	ctx context.Context, b *Bucket, conf *StoredConfig, rule *bucketconfig.ReplicationRule, v *Version,
+) (who []iam.Principal, to *Bucket, err error) {
 	if who, err = w.principals(ctx, b, conf); err != nil {
 		return nil, nil, err
 	}
@@ -109,10 +112,12 @@ func (w *Worker) authorizeReplication(ctx context.Context, b *Bucket, conf *Stor
 	return who, to, err
 }
 
-// allowAtDestination checks that all principals may do action to a key at the destination of a rule. For policies, a destination in
-// another store is a bucket with its name that the source's account owns. So a principal that may not write there cannot
-// replace replicas of other buckets.
-func (w *Worker) allowAtDestination(ctx context.Context, who []iam.Principal, b, to *Bucket, rule *bucketconfig.ReplicationRule, action, key string) error {
+// allowAtDestination checks that all principals may do action to a key at the destination of a rule. For policies, a
+// destination in another store is a bucket with its name that the source's account owns. So a principal that may not
+// write there cannot replace replicas of other buckets.
+func (w *Worker) allowAtDestination(
+	ctx context.Context, who []iam.Principal, b, to *Bucket, rule *bucketconfig.ReplicationRule, action, key string,
+) error {
 	if to != nil {
 		return allowEach(ctx, who, to, Access{Action: action, Key: key})
 	}
@@ -127,7 +132,9 @@ func (w *Worker) allowAtDestination(ctx context.Context, who []iam.Principal, b,
 
 // authorizeAnnotationReplication is authorizeReplication for an annotation. The permissions for an object include its
 // annotations, unless a policy denies them. Source: S3 User Guide, "Replicating annotations".
-func (w *Worker) authorizeAnnotationReplication(ctx context.Context, b *Bucket, conf *StoredConfig, rule *bucketconfig.ReplicationRule, v *Version) ([]iam.Principal, *Bucket, error) {
+func (w *Worker) authorizeAnnotationReplication(
+	ctx context.Context, b *Bucket, conf *StoredConfig, rule *bucketconfig.ReplicationRule, v *Version,
+) ([]iam.Principal, *Bucket, error) {
 	who, to, err := w.authorizeReplication(ctx, b, conf, rule, v)
 	if err != nil {
 		return nil, nil, err
@@ -142,8 +149,8 @@ func (w *Worker) authorizeAnnotationReplication(ctx context.Context, b *Bucket, 
 	return who, to, err
 }
 
-// mayReadReplicated checks that a version may be read to replicate it. Permission to read the object is enough, unless it is
-// encrypted with a key of the key service.
+// mayReadReplicated checks that a version may be read to replicate it. Permission to read the object is enough, unless
+// it is encrypted with a key of the key service.
 func (w *Worker) mayReadReplicated(ctx context.Context, who []iam.Principal, b *Bucket, v *Version) error {
 	q := Access{Action: ActionReadVersion, Key: v.Key, Version: v.ID.String()}
 	err := allowEach(ctx, who, b, q)
@@ -157,9 +164,12 @@ func (w *Worker) mayReadReplicated(ctx context.Context, who []iam.Principal, b *
 	return err
 }
 
-// replicaTags returns the tags for a replica. It returns false if the principals may not read them, or may not set them at
-// the destination. As at Amazon, the version is then replicated without tags. to is nil for a bucket in another store.
-func (w *Worker) replicaTags(ctx context.Context, who []iam.Principal, b, to *Bucket, rule *bucketconfig.ReplicationRule, v *Version) ([]string, bool) {
+// replicaTags returns the tags for a replica. It returns false if the principals may not read them, or may not set them
+// at the destination. As at Amazon, the version is then replicated without tags. to is nil for a bucket in another
+// store.
+func (w *Worker) replicaTags(
+	ctx context.Context, who []iam.Principal, b, to *Bucket, rule *bucketconfig.ReplicationRule, v *Version,
+) ([]string, bool) {
 	if len(v.Tags) == 0 {
 		return nil, true
 	}
@@ -173,9 +183,9 @@ func (w *Worker) replicaTags(ctx context.Context, who []iam.Principal, b, to *Bu
 
 // locate returns the destination of a rule: a bucket of this store, or nil for a target in another store.
 //
-// A rule stores what its destination was when it was put. So if a target or a bucket is deleted, the rule does not apply to
-// a new bucket of another account with that name. Old rules did not store this. They apply to a target with the name if
-// there is one, else to a bucket of the same account or of the account that the rule names.
+// A rule stores what its destination was when it was put. So if a target or a bucket is deleted, the rule does not
+// apply to a new bucket of another account with that name. Old rules did not store this. They apply to a target with
+// the name if there is one, else to a bucket of the same account or of the account that the rule names.
 func (w *Worker) locate(ctx context.Context, b *Bucket, r *bucketconfig.ReplicationRule) (*Bucket, error) {
 	name := r.Destination()
 	if r.Remote || r.Owner == "" {
@@ -215,9 +225,9 @@ func (w *Worker) hasTarget(ctx context.Context, b *Bucket, name string) (bool, e
 	return w.cfg.Remote.Knows(ctx, RemoteBucket{name, b.Owner.AccountID})
 }
 
-// replicaWriter returns the principal whose permission for a key is used to encrypt a replica. That is the principal that
-// replicates, if the rule names the key (named), or if both buckets have the same owner. Otherwise the destination's owner
-// determines the encryption, and it is the root user of that account.
+// replicaWriter returns the principal whose permission for a key is used to encrypt a replica. That is the principal
+// that replicates, if the rule names the key (named), or if both buckets have the same owner. Otherwise the
+// destination's owner determines the encryption, and it is the root user of that account.
 func replicaWriter(who []iam.Principal, b, to *Bucket, named bool) iam.Principal {
 	if named || to.Owner.AccountID == b.Owner.AccountID {
 		return who[0]

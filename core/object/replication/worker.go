@@ -90,7 +90,9 @@ func isPermanent(err error) bool {
 }
 
 // replicateVersion writes a version to the destination of a rule. tagsOnly says that only the tags have changed.
-func (w *Worker) replicateVersion(ctx context.Context, b *Bucket, rule *bucketconfig.ReplicationRule, v *Version, tagsOnly bool) error {
+func (w *Worker) replicateVersion(
+	ctx context.Context, b *Bucket, rule *bucketconfig.ReplicationRule, v *Version, tagsOnly bool,
+) error {
 	who, to, err := w.authorizeReplication(ctx, b, b.Config, rule, v)
 	if err != nil {
 		return err
@@ -123,7 +125,9 @@ func (w *Worker) replicateVersion(ctx context.Context, b *Bucket, rule *bucketco
 }
 
 // replicateAnnotation writes an annotation to the destination of a rule.
-func (w *Worker) replicateAnnotation(ctx context.Context, b *Bucket, rule *bucketconfig.ReplicationRule, v *Version, name string) error {
+func (w *Worker) replicateAnnotation(
+	ctx context.Context, b *Bucket, rule *bucketconfig.ReplicationRule, v *Version, name string,
+) error {
 	who, to, err := w.authorizeAnnotationReplication(ctx, b, b.Config, rule, v)
 	if err != nil {
 		return err
@@ -143,7 +147,9 @@ func (w *Worker) replicateAnnotation(ctx context.Context, b *Bucket, rule *bucke
 	return w.cfg.Remote.AnnotateReplica(ctx, remote, v.Key, name, payload, size)
 }
 
-func localDestination(who []iam.Principal, b, to *Bucket, rule *bucketconfig.ReplicationRule, v *Version) *LocalDestination {
+func localDestination(
+	who []iam.Principal, b, to *Bucket, rule *bucketconfig.ReplicationRule, v *Version,
+) *LocalDestination {
 	return &LocalDestination{
 		Bucket: to, Reader: who[0], Writer: replicaWriter(who, b, to, v.KMS && rule.KMSKey != ""),
 		StorageClass: rule.Class, KMSKey: rule.KMSKey,

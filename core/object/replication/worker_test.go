@@ -56,11 +56,15 @@ func (s *store) BucketByID(context.Context, rows.BucketID) (*replication.Bucket,
 	return &s.src, nil
 }
 
-func (s *store) Find(_ context.Context, _ *replication.Bucket, key string, _ rows.VersionID) (*replication.Version, error) {
+func (s *store) Find(
+	_ context.Context, _ *replication.Bucket, key string, _ rows.VersionID,
+) (*replication.Version, error) {
 	return &replication.Version{Version: bucketconfig.Version{Key: key, Tags: []string{"k", "v"}}}, nil
 }
 
-func (s *store) WriteReplica(_ context.Context, _ *replication.Bucket, _ *replication.Version, to *replication.LocalDestination) error {
+func (s *store) WriteReplica(
+	_ context.Context, _ *replication.Bucket, _ *replication.Version, to *replication.LocalDestination,
+) error {
 	s.calls = append(s.calls, fmt.Sprint("write ", to.Tags))
 	return s.writeErr
 }
