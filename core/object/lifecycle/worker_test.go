@@ -51,7 +51,7 @@ func (o *objects) AbortUpload(context.Context, *lifecycle.Bucket, lifecycle.Item
 
 // newBucket stores n objects that were written now, and returns the configuration of a worker for their bucket.
 func newBucket(t *testing.T, n int) (lifecycle.Config, *objects) {
-	store, days := localtest.Open(t, vfs.NewMem()), 1
+	store, days := localtest.OpenShards(t, vfs.NewMem(), 2), 1
 	o := &objects{bucket: lifecycle.Bucket{
 		Name: "bucket", ID: bucketID, Shards: rows.NewShardMap(store.Shards()).Bucket(bucketID),
 		Rules: &bucketconfig.Lifecycle{Rules: []bucketconfig.LifecycleRule{

@@ -60,7 +60,7 @@ type fixture struct {
 // run runs a test on a fake clock, with a worker whose receiver fails for the keys in refuse.
 func run(t *testing.T, refuse map[string]error, test func(*testing.T, *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{receiver: receiver{refuse: refuse}, t: t, store: localtest.Open(t, vfs.NewMem())}
+		f := &fixture{receiver: receiver{refuse: refuse}, t: t, store: localtest.OpenShards(t, vfs.NewMem(), 2)}
 		f.outbox = outbox.New(f.store)
 		f.worker = outbox.NewWorker(f.outbox, outbox.WorkerConfig{
 			Handlers: map[outbox.Kind]outbox.Handler{outbox.Replicate: &f.receiver},

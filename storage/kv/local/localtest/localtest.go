@@ -14,12 +14,18 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// Open opens a store with the control shard and one more. If a test closes the store and calls Open again with the same file
+// Open opens a store with only the control shard. If a test closes the store and calls Open again with the same file
 // system, the new store has the data of the first.
 func Open(t testing.TB, fs vfs.FS) kv.Store {
 	t.Helper()
+	return OpenShards(t, fs, 1)
+}
+
+// OpenShards is like Open, for a store with the given number of shards, including the control shard.
+func OpenShards(t testing.TB, fs vfs.FS, shards int) kv.Store {
+	t.Helper()
 	c := local.Default("/kv")
-	c.FS, c.Shards, c.ReserveBytes, c.CacheBytes, c.MemTableBytes = fs, 1, 0, 1<<20, 4<<20
+	c.FS, c.Shards, c.ReserveBytes, c.CacheBytes, c.MemTableBytes = fs, shards, 0, 1<<20, 4<<20
 	s, err := local.Open(c)
 	if err != nil {
 		t.Fatal(err)
