@@ -69,8 +69,8 @@ func (a *Agent) openNetworkDriver() (hostnet.Driver, error) {
 		return nil, nil
 	}
 	return a.cfg.Net(metadata.New(metadata.Config{
-		Host: a.cfg.Host, Region: a.cfg.Region, Store: a.cfg.Store, Instances: a.cfg.Compute.Hosting, Network: a.cfg.Network,
-		IAM: a.cfg.IAM, RoleRotation: a.cfg.RoleRotation,
+		Host: a.cfg.Host, Region: a.cfg.Region, Store: a.cfg.Store, Instances: a.cfg.Compute.Hosting,
+		Network: a.cfg.Network, IAM: a.cfg.IAM, RoleRotation: a.cfg.RoleRotation,
 	}).Instance)
 }
 
@@ -105,17 +105,18 @@ func (a *Agent) compose(ctx context.Context) error {
 		probe = statuscheck.SimulatedProbe(cfg.Hypervisor)
 	}
 	a.checks = statuscheck.New(statuscheck.Config{
-		Host: cfg.Host, Records: cfg.Compute.Hosting, VMs: cfg.Hypervisor, Probe: probe, Logger: a.log, Metrics: cfg.Controllers,
+		Host: cfg.Host, Records: cfg.Compute.Hosting, VMs: cfg.Hypervisor, Probe: probe, Logger: a.log,
+		Metrics: cfg.Controllers,
 	})
 	a.images = imagecache.New(imagecache.Config{
-		Host: cfg.Host, Images: cfg.Compute.Images, FastRestores: cfg.Compute.Snapshots, Files: p.images, UserMessage: instance.UserMessage,
-		Logger: a.log, Metrics: cfg.Controllers,
+		Host: cfg.Host, Images: cfg.Compute.Images, FastRestores: cfg.Compute.Snapshots, Files: p.images,
+		UserMessage: instance.UserMessage, Logger: a.log, Metrics: cfg.Controllers,
 	})
 	a.instances = instance.New(instance.Config{
-		Host: cfg.Host, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network, Volumes: a.volumes,
-		Directories: dirs, Files: p.instances, Fence: p.fence, BootID: bootID(), Rebooted: rebooted, Workers: cfg.Parallel,
-		StopGrace: cfg.StopGrace, RebootGrace: cfg.RebootGrace, TerminateGrace: cfg.TerminateGrace,
-		Logger: a.log, Metrics: cfg.Controllers,
+		Host: cfg.Host, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
+		Volumes: a.volumes, Directories: dirs, Files: p.instances, Fence: p.fence, BootID: bootID(),
+		Rebooted: rebooted, Workers: cfg.Parallel, StopGrace: cfg.StopGrace, RebootGrace: cfg.RebootGrace,
+		TerminateGrace: cfg.TerminateGrace, Logger: a.log, Metrics: cfg.Controllers,
 	})
 	return nil
 }
@@ -127,8 +128,8 @@ func (a *Agent) volumeServices() volume.Services {
 
 func (a *Agent) composeVolumes(files volume.Files) {
 	a.volumes = volume.New(volume.Config{
-		Host: a.cfg.Host, Compute: a.volumeServices(), Hypervisor: a.cfg.Hypervisor, Files: files, Workers: a.cfg.Parallel,
-		Logger: a.log, Metrics: a.cfg.Controllers,
+		Host: a.cfg.Host, Compute: a.volumeServices(), Hypervisor: a.cfg.Hypervisor, Files: files,
+		Workers: a.cfg.Parallel, Logger: a.log, Metrics: a.cfg.Controllers,
 	})
 }
 
@@ -141,23 +142,25 @@ func (a *Agent) openFiles(ctx context.Context, dirs instance.Directories) (parts
 	cfg, dir := &a.cfg, hostfs.Dir(a.cfg.Dir)
 	creator := diskfile.NewCreator(cfg.Compute.Snapshots, cfg.Parallel)
 	images, err := imagecache.OpenStore(ctx, imagecache.StoreConfig{
-		Dir: dir, Objects: cfg.Objects, Images: cfg.Compute.Images, Volumes: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Creator: creator, Logger: a.log,
+		Dir: dir, Objects: cfg.Objects, Images: cfg.Compute.Images, Volumes: cfg.Compute.Hosting,
+		Hypervisor: cfg.Hypervisor, Creator: creator, Logger: a.log,
 		Discarded: func(id imagecache.ImageID) { a.images.Enqueue(id, false) },
 	})
 	if err != nil {
 		return parts{}, err
 	}
 	a.volumeStore, err = volume.OpenStore(ctx, a.life, volume.StoreConfig{
-		Host: cfg.Host, Dir: dir, Compute: a.volumeServices(), Hypervisor: cfg.Hypervisor, Images: images, Creator: creator,
-		Call: cfg.Call, Logger: a.log,
+		Host: cfg.Host, Dir: dir, Compute: a.volumeServices(), Hypervisor: cfg.Hypervisor, Images: images,
+		Creator: creator, Call: cfg.Call, Logger: a.log,
 	})
 	if err != nil {
 		return parts{}, err
 	}
 	a.composeVolumes(a.volumeStore)
 	a.instanceStore = instance.NewStore(a.life, instance.StoreConfig{
-		Host: cfg.Host, Dir: dir, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network, Volumes: a.volumes,
-		Directories: dirs, VolumeFiles: a.volumeStore, Images: images, Call: cfg.Call, Logger: a.log,
+		Host: cfg.Host, Dir: dir, Hosting: cfg.Compute.Hosting, Hypervisor: cfg.Hypervisor, Network: a.network,
+		Volumes: a.volumes, Directories: dirs, VolumeFiles: a.volumeStore, Images: images, Call: cfg.Call,
+		Logger: a.log,
 	})
 	return parts{images, a.instanceStore, newKernelFence(cfg, a.enqueueVM)}, nil
 }

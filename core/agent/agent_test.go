@@ -100,13 +100,15 @@ func newHost(t *testing.T, parallel int) *host {
 	_, root := people.Root()
 	h.who = root.Principal
 	nets, err := network.Open(ctx, network.Config{Store: store, Region: "us-east-1", Limits: network.DefaultLimits(),
-		Zones: []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}}, PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/16")}})
+		Zones:      []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}},
+		PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/16")}})
 	h.must(err)
 	t.Cleanup(nets.Close)
 	h.compute, err = controlplane.Open(ctx, controlplane.Config{
 		Store: store, Network: nets, IAM: people, Objects: noObjects{}, Scratch: t.TempDir(),
 		Types: func(name string) (compute.InstanceType, bool) {
-			return compute.InstanceType{Name: name, VCPUs: 1, MemoryMiB: 512, Architectures: []string{"x86_64"}}, name == "t3.nano"
+			return compute.InstanceType{Name: name, VCPUs: 1, MemoryMiB: 512, Architectures: []string{"x86_64"}},
+				name == "t3.nano"
 		},
 		Keys: func(kv.View, string, string) (compute.KeyPair, error) {
 			return compute.KeyPair{}, errors.New("there are no keys")
@@ -131,8 +133,9 @@ func newHost(t *testing.T, parallel int) *host {
 	t.Cleanup(func() { h.must(driver.Close()) })
 	h.driver = &slowStarts{Driver: driver, begun: make(chan string, 100), let: make(chan struct{})}
 	h.config = agent.Config{
-		Host: "host-1", Zones: []string{"us-east-1a"}, Region: "us-east-1", Dir: t.TempDir(), NoGuests: true, Store: store, Compute: h.compute,
-		Network: nets, Hypervisor: h.driver, Logger: log, Kind: "test", VCPUs: 100, MemoryMiB: 1 << 20, Parallel: parallel,
+		Host: "host-1", Zones: []string{"us-east-1a"}, Region: "us-east-1", Dir: t.TempDir(), NoGuests: true,
+		Store: store, Compute: h.compute, Network: nets, Hypervisor: h.driver, Logger: log, Kind: "test",
+		VCPUs: 100, MemoryMiB: 1 << 20, Parallel: parallel,
 	}
 	h.open()
 	t.Cleanup(func() { h.must(h.agent.Close()) })
@@ -154,7 +157,8 @@ func (h *host) must(err error) {
 
 func (h *host) launch(n int) (ids []string) {
 	h.Helper()
-	res, err := h.compute.Instances.Run(h.Context(), h.who, &compute.RunInput{Image: h.image, Type: "t3.nano", Min: n, Max: n, Interfaces: []compute.InterfaceRequest{{}}})
+	res, err := h.compute.Instances.Run(h.Context(), h.who,
+		&compute.RunInput{Image: h.image, Type: "t3.nano", Min: n, Max: n, Interfaces: []compute.InterfaceRequest{{}}})
 	h.must(err)
 	for _, i := range res.Instances {
 		ids = append(ids, i.ID)
@@ -181,9 +185,9 @@ func (h *host) become(want records.State, ids ...string) {
 	}
 }
 
-// Machines that are slow to come up hold back others that come up at most: none that is to stop, to end, or whose launch is
-// taken back.
-func TestSlowStarts(t *testing.T) {
+// Machines that are slow to come up hold back others that come up at most: none that is to stop, to end, or whose
+// launch is taken back.
+func TestSlowStartsDelayOnlyOtherStarts(t *testing.T) {
 	const parallel = 3
 	h := newHost(t, parallel)
 	running := h.launch(2)
@@ -229,12 +233,13 @@ func TestSlowStarts(t *testing.T) {
 }
 
 // An instance that does not come up says why, as long as it does not.
-func TestDelayIsExplained(t *testing.T) {
+func TestPendingInstanceShowsWhyItIsDelayed(t *testing.T) {
 	h := newHost(t, 1)
 	for cause, want := range map[error]string{
-		fmt.Errorf("start: %w", hypervisor.ErrUnavailable): "Server.InternalError: The hypervisor of the host does not answer; it is tried again",
-		errors.New("out of luck"):                          "Server.InternalError: The virtual machine could not be started; it is tried again",
+		fmt.Errorf("start: %w", hypervisor.ErrUnavailable): "The hypervisor of the host does not answer",
+		errors.New("out of luck"):                          "The virtual machine could not be started",
 	} {
+		want = "Server.InternalError: " + want + "; it is tried again"
 		h.driver.failWith(cause)
 		id := h.launch(1)[0]
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
@@ -249,7 +254,8 @@ func TestDelayIsExplained(t *testing.T) {
 		}
 		h.driver.failWith(nil)
 		h.become(records.Running, id)
-		if i, err := h.compute.Instances.Instance(t.Context(), h.who.AccountID, id); err != nil || i.Reason != (records.Reason{}) {
+		if i, err := h.compute.Instances.Instance(t.Context(), h.who.AccountID, id); err != nil ||
+			i.Reason != (records.Reason{}) {
 			t.Errorf("it runs and gives the reason %+v, %v", i.Reason, err)
 		}
 		_, err := h.compute.Instances.Terminate(t.Context(), h.who.AccountID, []string{id})
@@ -265,11 +271,12 @@ func (d *slowStarts) failWith(err error) {
 }
 
 // The instances of a host start again after its boot, also if the first agent ends before it has started them.
-func TestBootIsInterrupted(t *testing.T) {
+func TestInstancesRestartAfterAnInterruptedHostBoot(t *testing.T) {
 	h, ctx := newHost(t, 1), t.Context()
 	id := h.launch(1)[0]
 	h.become(records.Running, id)
-	h.must(errors.Join(h.agent.Close(), h.driver.Destroy(ctx, id), h.driver.Undefine(ctx, id), h.compute.Hosting.HostBooted(ctx, "host-1", "earlier")))
+	h.must(errors.Join(h.agent.Close(), h.driver.Destroy(ctx, id), h.driver.Undefine(ctx, id),
+		h.compute.Hosting.HostBooted(ctx, "host-1", "earlier")))
 	h.driver.set(true)
 	h.open()
 	<-h.driver.begun

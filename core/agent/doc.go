@@ -13,12 +13,12 @@
 //
 // # Guarantees
 //
-//   - Every step can be repeated, and its result can be seen in the store, the hypervisor, the network or the host's files.
-//     If the agent is killed at any point and started again, it reads those and continues.
-//   - If a VM stops by itself, crashes, or is destroyed by another program, the hypervisor's events report it. The agent
-//     passes that on at once, with the reason.
-//   - VMs that run when the agent starts keep running. VMs, disks, interfaces and network namespaces of this host that no
-//     instance needs are removed at start and then periodically.
+//   - Every step can be repeated, and its result can be seen in the store, the hypervisor, the network or the host's
+//     files. If the agent is killed at any point and started again, it reads those and continues.
+//   - If a VM stops by itself, crashes, or is destroyed by another program, the hypervisor's events report it. The
+//     agent passes that on at once, with the reason.
+//   - VMs that run when the agent starts keep running. VMs, disks, interfaces and network namespaces of this host that
+//     no instance needs are removed at start and then periodically.
 //   - A guest that another host may take over stops when the host lease ends.
 //
 // # What it may not know

@@ -18,7 +18,8 @@ import (
 // enqueueChanged passes each row of a commit to the controller that the row concerns.
 func (a *Agent) enqueueChanged(_ context.Context, ev kv.Event) error {
 	for _, row := range ev.Deletes {
-		if id, ok := records.AssignmentOn(a.cfg.Host, row); ok && a.lease.held.Load() { // it may have gone to another host
+		// it may have gone to another host
+		if id, ok := records.AssignmentOn(a.cfg.Host, row); ok && a.lease.held.Load() {
 			a.instances.Enqueue(instance.ID(id), true)
 		}
 	}

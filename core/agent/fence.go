@@ -54,7 +54,8 @@ type kernelFence struct {
 }
 
 func newKernelFence(cfg *Config, enqueue func(instance string, urgent bool)) *kernelFence {
-	k := &kernelFence{cfg: cfg, log: cfg.Logger, fence: fence.New(hostfs.Dir(cfg.Dir).Fence(), cfg.Keeper...), enqueue: enqueue}
+	k := &kernelFence{cfg: cfg, log: cfg.Logger, fence: fence.New(hostfs.Dir(cfg.Dir).Fence(), cfg.Keeper...),
+		enqueue: enqueue}
 	k.allFenced.Store(true) // the agent calls recordsChanged once it has begun to watch the records
 	return k
 }
@@ -87,7 +88,8 @@ func (k *kernelFence) EnsureFenced(ctx context.Context, i *records.Instance) err
 	if i.Fenced {
 		return nil
 	}
-	return k.cfg.Compute.Hosting.Report(ctx, i.Account, i.ID, records.Observation{Kind: records.ObservedFenced, Boot: i.Boot, Host: k.cfg.Host})
+	return k.cfg.Compute.Hosting.Report(ctx, i.Account, i.ID,
+		records.Observation{Kind: records.ObservedFenced, Boot: i.Boot, Host: k.cfg.Host})
 }
 
 // enqueueUnfenced enqueues the instances that lack a fence. While no record changes it reads none, because the reads of
@@ -98,7 +100,10 @@ func (k *kernelFence) enqueueUnfenced(ctx context.Context) error {
 	}
 	bound, err := k.cfg.Compute.Hosting.InstancesOn(ctx, k.cfg.Host)
 	if err == nil {
-		bound, err = k.cfg.Compute.Hosting.NeedFence(ctx, slices.DeleteFunc(bound, func(i *records.Instance) bool { return i.Fenced || i.State != records.Running })...)
+		bound = slices.DeleteFunc(bound, func(i *records.Instance) bool {
+			return i.Fenced || i.State != records.Running
+		})
+		bound, err = k.cfg.Compute.Hosting.NeedFence(ctx, bound...)
 	}
 	if err != nil || len(bound) > 0 {
 		k.allFenced.Store(false)
@@ -124,7 +129,8 @@ func (k *kernelFence) thaw(ctx context.Context) error {
 			k.log.Warn("a guest was paused while the host had no lease, and runs again", "instance", id)
 			k.enqueue(id, true) // it may also wait for its disk
 		case errors.Is(err, errTaken):
-			k.log.Warn("an instance was taken from this host while it had no lease; its paused guest is ended", "instance", id)
+			k.log.Warn("an instance was taken from this host while it had no lease; its paused guest is ended",
+				"instance", id)
 			if now, _ := k.cfg.Hypervisor.Process(id); now == pid {
 				_ = syscall.Kill(pid, syscall.SIGKILL) // Destroy would first wait for a SIGTERM to work
 			}

@@ -18,8 +18,9 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 		return false, fmt.Errorf("capacity of the host: %w", err)
 	}
 	h := records.Host{
-		ID: cfg.Host, Zones: cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: cfg.Kind, State: records.HostUp,
-		VCPUs: cfg.VCPUs, MemoryMiB: cfg.MemoryMiB, BootID: bootID(), Address: cfg.Address(), OtherAddresses: furtherAddresses(cfg),
+		ID: cfg.Host, Zones: cfg.Zones, Architecture: architecture(have.Arch), Hypervisor: cfg.Kind,
+		State: records.HostUp, VCPUs: cfg.VCPUs, MemoryMiB: cfg.MemoryMiB, BootID: bootID(),
+		Address: cfg.Address(), OtherAddresses: furtherAddresses(cfg),
 	}
 	if h.VCPUs == 0 {
 		h.VCPUs = int64(float64(have.VCPUs) * cfg.Overcommit)
@@ -31,7 +32,8 @@ func registerHost(ctx context.Context, cfg *Config) (rebooted bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	cfg.Logger.Info("host", "id", h.ID, "hypervisor", have.Version, "execution", have.Accel, "vcpus", h.VCPUs, "memory_mib", h.MemoryMiB)
+	cfg.Logger.Info("host", "id", h.ID, "hypervisor", have.Version, "execution", have.Accel, "vcpus", h.VCPUs,
+		"memory_mib", h.MemoryMiB)
 	return before.BootID != "" && before.BootID != h.BootID, nil
 }
 
@@ -74,7 +76,8 @@ func furtherAddresses(cfg *Config) (all []string) {
 	}
 	found, err := net.InterfaceAddrs()
 	if err != nil {
-		cfg.Logger.Warn("the addresses of the host cannot be read, and are open to the guests of other hosts", "err", err)
+		cfg.Logger.Warn("the addresses of the host cannot be read, and are open to the guests of other hosts",
+			"err", err)
 	}
 	for _, f := range found {
 		if n, ok := f.(*net.IPNet); ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast() && !n.IP.Equal(self) {

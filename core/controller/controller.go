@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Result says what a successful call of Reconcile wants next. With the zero value, the key is not reconciled until it is
-// added again.
+// Result says what a successful call of Reconcile wants next. With the zero value, the key is not reconciled until it
+// is added again.
 type Result struct {
 	// AgainAfter, if positive, asks for another call after this time. Adding the key ends the wait early.
 	AgainAfter time.Duration
@@ -88,8 +88,8 @@ func (c *Controller[Key]) Run(ctx context.Context) {
 	c.goroutines.Wait()
 }
 
-// Add asks for a call for key. If the key is backing off after a failure, the call waits for the end of the backoff. Keys
-// that are added while the controller is not running wait for Run.
+// Add asks for a call for key. If the key is backing off after a failure, the call waits for the end of the backoff.
+// Keys that are added while the controller is not running wait for Run.
 func (c *Controller[Key]) Add(key Key) { c.Enqueue(key, false) }
 
 // AddNow is like Add, but also ends a backoff. Use it when something has changed that may let a failed call succeed.

@@ -113,7 +113,8 @@ func TestFailuresBackOffUntilAddNow(t *testing.T) {
 		c.AddNow("a")
 		time.Sleep(900 * ms)
 		calls.expect(t, 0, 200*ms, 600*ms, 1100*ms, 1900*ms)
-		if got, want := metrics.Stats()["failing"], (controller.Stats{Keys: 1, Reconciles: 5, Failures: 5}); got != want {
+		if got, want := metrics.Stats()["failing"],
+			(controller.Stats{Keys: 1, Reconciles: 5, Failures: 5}); got != want {
 			t.Errorf("the statistics are %+v, want %+v", got, want)
 		}
 		stop()
@@ -126,12 +127,13 @@ func TestFailuresBackOffUntilAddNow(t *testing.T) {
 func TestAgainAfterSchedulesACallAndAddBringsItForward(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := newTimeline()
-		c := controller.New(controller.Config[string]{Reconcile: func(context.Context, string) (controller.Result, error) {
-			if calls.record() < 4 {
-				return controller.Result{AgainAfter: time.Second}, nil
-			}
-			return controller.Result{}, nil
-		}})
+		c := controller.New(controller.Config[string]{
+			Reconcile: func(context.Context, string) (controller.Result, error) {
+				if calls.record() < 4 {
+					return controller.Result{AgainAfter: time.Second}, nil
+				}
+				return controller.Result{}, nil
+			}})
 		start(t, c)
 		c.Add("a")
 		time.Sleep(1500 * ms)
@@ -145,20 +147,21 @@ func TestIdleAndSlowCallsLeaveTheWorkerToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		calls := newTimeline()
 		var waits atomic.Int32
-		c := controller.New(controller.Config[string]{Reconcile: func(ctx context.Context, key string) (_ controller.Result, err error) {
-			switch key {
-			case "idle":
-				err = controller.Idle(ctx, func() error { time.Sleep(time.Minute); return nil })
-			case "slow 1", "slow 2":
-				var waited bool
-				if waited, err = controller.AcquireSlow(ctx); waited {
-					waits.Add(1)
+		c := controller.New(controller.Config[string]{
+			Reconcile: func(ctx context.Context, key string) (_ controller.Result, err error) {
+				switch key {
+				case "idle":
+					err = controller.Idle(ctx, func() error { time.Sleep(time.Minute); return nil })
+				case "slow 1", "slow 2":
+					var waited bool
+					if waited, err = controller.AcquireSlow(ctx); waited {
+						waits.Add(1)
+					}
+					time.Sleep(time.Second)
 				}
-				time.Sleep(time.Second)
-			}
-			calls.record()
-			return controller.Result{}, err
-		}})
+				calls.record()
+				return controller.Result{}, err
+			}})
 		start(t, c)
 		for _, key := range []string{"idle", "slow 1", "slow 2", "quick"} {
 			c.Add(key)
@@ -193,7 +196,8 @@ func TestRunWaitsForCallsAndCanBeRepeated(t *testing.T) {
 	})
 }
 
-// scriptedStore is a store whose watchers deliver the events of a channel. An event without rows stands for lost events.
+// scriptedStore is a store whose watchers deliver the events of a channel. An event without rows stands for lost
+// events.
 type scriptedStore struct {
 	kv.Store
 	events chan kv.Event
@@ -233,7 +237,8 @@ func TestOnPutRunsAtTheStartForItsRowsAndAfterLostEvents(t *testing.T) {
 			Sources:   []controller.Source[controller.Singleton]{controller.OnPut(store, "import/")},
 			Reconcile: controller.Job(func(context.Context) error { calls.record(); return nil }),
 		}))
-		for _, ev := range []kv.Event{{Puts: []kv.KV{{Key: []byte("other/1")}}}, {Puts: []kv.KV{{Key: []byte("import/1")}}}, {}} {
+		for _, ev := range []kv.Event{{Puts: []kv.KV{{Key: []byte("other/1")}}},
+			{Puts: []kv.KV{{Key: []byte("import/1")}}}, {}} {
 			time.Sleep(time.Second)
 			store.events <- ev
 		}

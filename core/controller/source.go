@@ -65,8 +65,8 @@ func listSingleton(_ context.Context, add func(Singleton)) error {
 // Every returns a source that runs a job at once and then after every period.
 func Every(period time.Duration) Source[Singleton] { return Resync(period, listSingleton) }
 
-// OnPut returns a source that runs a job at once and then after every commit that writes a row of the control shard with
-// one of the prefixes.
+// OnPut returns a source that runs a job at once and then after every commit that writes a row of the control shard
+// with one of the prefixes.
 func OnPut(store kv.Store, prefixes ...string) Source[Singleton] {
 	return Watch(store, listSingleton, func(commit kv.Event, add func(Singleton)) {
 		for _, put := range commit.Puts {

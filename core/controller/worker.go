@@ -34,8 +34,8 @@ func (w *worker) release() {
 }
 
 // Idle runs f, which should mostly wait, and lets another key use the caller's worker slot meanwhile. The caller's key
-// still gets no second call. Only the goroutine that runs Reconcile may call Idle with that call's context. With a context
-// that comes from no controller, Idle just runs f.
+// still gets no second call. Only the goroutine that runs Reconcile may call Idle with that call's context. With a
+// context that comes from no controller, Idle just runs f.
 func Idle(ctx context.Context, f func() error) error {
 	w, ok := ctx.Value(workerKey{}).(*worker)
 	if !ok || w.held == nil {
@@ -51,8 +51,8 @@ func Idle(ctx context.Context, f func() error) error {
 }
 
 // AcquireSlow moves the rest of the calling Reconcile to a second set of Config.Workers slots, so that slow work delays
-// only other slow work. It reports whether it had to wait for a slot; what the caller read before may then be out of date.
-// The rules of [Idle] for ctx apply.
+// only other slow work. It reports whether it had to wait for a slot; what the caller read before may then be out of
+// date. The rules of [Idle] for ctx apply.
 func AcquireSlow(ctx context.Context) (waited bool, err error) {
 	w, ok := ctx.Value(workerKey{}).(*worker)
 	if !ok {

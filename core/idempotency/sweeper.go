@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// RunSweeper removes expired records at once and then every hour, until ctx is done. One node of a cluster does this for
-// all.
+// RunSweeper removes expired records at once and then every hour, until ctx is done. One node of a cluster does this
+// for all.
 func RunSweeper(ctx context.Context, store kv.Store, log *slog.Logger, metrics *controller.Metrics) {
 	sweeper := controller.New(controller.Config[controller.Singleton]{
 		Name: "client-tokens", Logger: log, Metrics: metrics,

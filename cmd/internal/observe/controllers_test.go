@@ -29,7 +29,8 @@ func TestControllersCreatedAfterRegistrationAreExported(t *testing.T) {
 		got := map[string]float64{}
 		for _, family := range testutil.MustGet(registry.Gather())(t) {
 			for _, m := range family.GetMetric() {
-				got[family.GetName()+" "+m.GetLabel()[0].GetValue()] = m.GetGauge().GetValue() + m.GetCounter().GetValue()
+				key := family.GetName() + " " + m.GetLabel()[0].GetValue()
+				got[key] = m.GetGauge().GetValue() + m.GetCounter().GetValue()
 			}
 		}
 		for _, name := range []string{"keys", "reconciles_total", "failures_total"} {

@@ -67,7 +67,8 @@ func (p *plan) must(err error) {
 	}
 }
 
-// launch makes the interfaces of n instances, in some zone, each in the groups that are given. It returns the instances.
+// launch makes the interfaces of n instances, in some zone, each in the groups that are given. It returns the
+// instances.
 func (p *plan) launch(n int, zone string, groups ...string) []string {
 	p.Helper()
 	return p.launchFor(account, n, zone, groups...)
@@ -97,7 +98,8 @@ func (p *plan) launchFor(account string, n int, zone string, groups ...string) [
 // allow adds a rule to a group.
 func (p *plan) allow(group string, port int) {
 	p.Helper()
-	_, err := p.nets.Authorize(p.Context(), account, group, false, []network.RuleSpec{{Protocol: "tcp", From: &port, To: &port, IPv4: "0.0.0.0/0"}}, nil)
+	_, err := p.nets.Authorize(p.Context(), account, group, false,
+		[]network.RuleSpec{{Protocol: "tcp", From: &port, To: &port, IPv4: "0.0.0.0/0"}}, nil)
 	p.must(err)
 }
 
@@ -168,9 +170,10 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	}
 	// One that is on another host is a remote member, and none when it comes here.
 	apply(map[string]bool{i[2]: true}, 1)
-	if n := r.last(); len(n.Interfaces) != 3 || len(n.Groups[0].Remote) != 0 || !slices.IsSortedFunc(n.Interfaces, func(a, b netfw.Interface) int {
-		return slices.Compare([]byte(a.ID), []byte(b.ID))
-	}) {
+	if n := r.last(); len(n.Interfaces) != 3 || len(n.Groups[0].Remote) != 0 ||
+		!slices.IsSortedFunc(n.Interfaces, func(a, b netfw.Interface) int {
+			return slices.Compare([]byte(a.ID), []byte(b.ID))
+		}) {
 		t.Errorf("%d interfaces, groups %v", len(n.Interfaces), n.Groups)
 	}
 	// Another address shows, though all else of the interface is said as before.
@@ -179,7 +182,8 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	p.must(p.nets.ModifyInterface(ctx, account, nic.ID, network.InterfaceChange{SourceDestCheck: new(false)}))
 	apply(nil, 1)
 	for k, n := range r.last().Interfaces {
-		if n.AnySource != (n.ID == nic.ID) || n.Addresses[0] != before.Interfaces[k].Addresses[0] || n.Addresses[0].IP == (netip.Addr{}) {
+		if n.AnySource != (n.ID == nic.ID) || n.Addresses[0] != before.Interfaces[k].Addresses[0] ||
+			n.Addresses[0].IP == (netip.Addr{}) {
 			t.Errorf("%+v", n)
 		}
 	}
@@ -269,8 +273,8 @@ func TestBatchOutlivesItsFirstCaller(t *testing.T) {
 	}
 }
 
-// BenchmarkRuleOfMany is what a rule of a group that all are in takes from the call that makes it until the kernel has it, with
-// taps in a namespace behind their firewall, and what a rule of one does.
+// BenchmarkRuleOfMany is what a rule of a group that all are in takes from the call that makes it until the kernel has
+// it, with taps in a namespace behind their firewall, and what a rule of one does.
 func BenchmarkRuleOfMany(b *testing.B) {
 	for _, many := range []int{2000, 5000} {
 		b.Run(fmt.Sprint(many), func(b *testing.B) {
@@ -323,7 +327,8 @@ func BenchmarkRuleOfMany(b *testing.B) {
 						settled()
 						b.StopTimer()
 						port := 80
-						_, err := p.nets.Revoke(b.Context(), account, group, false, []network.RuleSpec{{Protocol: "tcp", From: &port, To: &port, IPv4: "0.0.0.0/0"}}, nil)
+						_, err := p.nets.Revoke(b.Context(), account, group, false,
+							[]network.RuleSpec{{Protocol: "tcp", From: &port, To: &port, IPv4: "0.0.0.0/0"}}, nil)
 						p.must(err)
 						settled()
 						b.StartTimer()
@@ -334,7 +339,8 @@ func BenchmarkRuleOfMany(b *testing.B) {
 			b.Run("member", func(b *testing.B) {
 				for k := 0; b.Loop(); k++ {
 					groups := [][]string{{p.group, own.ID}, {p.group}}[k%2]
-					p.must(p.nets.ModifyInterface(b.Context(), account, joins.ID, network.InterfaceChange{Groups: groups}))
+					p.must(p.nets.ModifyInterface(b.Context(), account, joins.ID,
+						network.InterfaceChange{Groups: groups}))
 					settled()
 				}
 			})
@@ -364,7 +370,8 @@ func TestUnplugIgnoresFailuresOfOtherVPCs(t *testing.T) {
 	}
 }
 
-// TestNamesAndACLs: a guest is called as its launch says, and its host has the ACL of its subnet unless that allows everything.
+// TestNamesAndACLs: a guest is called as its launch says, and its host has the ACL of its subnet unless that allows
+// everything.
 func TestNamesAndACLs(t *testing.T) {
 	r := &recorder{}
 	p := newPlan(t, r)
@@ -385,10 +392,12 @@ func TestNamesAndACLs(t *testing.T) {
 		t.Errorf("records %v", names)
 	}
 	acl := p.nets.Subnet(sub).ACL
-	ping := network.ACLEntry{Number: 50, Egress: true, Protocol: network.ICMP, ICMPType: 8, CIDR: netip.MustParsePrefix("0.0.0.0/0")}
+	ping := network.ACLEntry{Number: 50, Egress: true, Protocol: network.ICMP, ICMPType: 8,
+		CIDR: netip.MustParsePrefix("0.0.0.0/0")}
 	p.must(p.nets.CreateACLEntry(ctx, account, acl, ping))
 	p.must(p.apply(ctx, nil))
-	if got := r.last().ACLs[sub]; len(got.Ingress) != 1 || len(got.Egress) != 2 || got.Egress[0].Allow || got.Egress[0].From != 8 || !got.Egress[1].Allow {
+	if got := r.last().ACLs[sub]; len(got.Ingress) != 1 || len(got.Egress) != 2 || got.Egress[0].Allow ||
+		got.Egress[0].From != 8 || !got.Egress[1].Allow {
 		t.Errorf("ACL %+v", got)
 	}
 	p.must(p.nets.DeleteACLEntry(ctx, account, acl, true, 50))
@@ -401,10 +410,12 @@ func TestNamesAndACLs(t *testing.T) {
 func TestHostGetsRoutesAndInterfacesWithoutAnInstance(t *testing.T) {
 	r := &recorder{}
 	p, ctx := newPlan(t, r), t.Context()
-	nic, err := p.nets.CreateInterface(ctx, account, network.InterfaceSpec{Groups: []string{p.group}}, idempotency.Token{})
+	nic, err := p.nets.CreateInterface(ctx, account, network.InterfaceSpec{Groups: []string{p.group}},
+		idempotency.Token{})
 	p.must(err)
 	p.must(p.Join(ctx, nic.ID))
-	if got := r.last().Interfaces; len(got) != 1 || got[0].ID != nic.ID || got[0].Addresses[0].IP != nic.Addresses[0].Private {
+	if got := r.last().Interfaces; len(got) != 1 || got[0].ID != nic.ID ||
+		got[0].Addresses[0].IP != nic.Addresses[0].Private {
 		t.Fatalf("after an interface without an instance joined, the host has %+v, want %s", got, nic.ID)
 	}
 	gateway := p.nets.Gateways(account)[0].ID

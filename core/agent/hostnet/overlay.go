@@ -79,7 +79,8 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired) error {
 			}
 		}
 		if v.VNI == 0 && h.applied[v.VPC.ID] == nil {
-			h.log.Error("a VPC does not reach other hosts, because the id of an older one ends in the same six digits", "vpc", v.VPC.ID)
+			h.log.Error("a VPC does not reach other hosts, because the id of an older one ends in the same six digits",
+				"vpc", v.VPC.ID)
 		}
 	}
 	c.Public = d.Public
@@ -93,7 +94,7 @@ func (h *Network) applyCluster(ctx context.Context, d *network.Desired) error {
 }
 
 // awaitLocations lets the locations catch up with what the caller has read of an instance. Otherwise a guest that has
-// moved away would seem gone for a moment, and its connections with guests of this host would end. A host without a
+// migrated would seem gone for a moment, and its connections with guests of this host would end. A host without a
 // quorum goes on with what it knows.
 func (h *Network) awaitLocations(ctx context.Context) {
 	if h.hostAddresses() == nil {

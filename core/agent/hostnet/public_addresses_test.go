@@ -44,8 +44,8 @@ const (
 )
 
 // TestReleasedAddressNeverReachesFormerOwner draws calls of two tenants, and lets a host apply them late, with invalid
-// parts, with failures and with restarts. After every call, no address in the kernel may belong to another account in the
-// store. After the host has applied the network, the kernel may have nothing that the store has taken away.
+// parts, with failures and with restarts. After every call, no address in the kernel may belong to another account in
+// the store. After the host has applied the network, the kernel may have nothing that the store has taken away.
 func TestReleasedAddressNeverReachesFormerOwner(t *testing.T) {
 	if !inPrivateNamespace(t) {
 		return
@@ -70,7 +70,8 @@ func TestReleasedAddressNeverReachesFormerOwner(t *testing.T) {
 	w.net.fault = "invalid interface"
 	_ = w.apply(t.Context(), w.flips) // no network is left that the fault could hit
 	if names, err := link.Namespaces("au-"); err != nil || len(names) > 0 || len(w.kernel()) > 0 {
-		w.fatalf("after all instances were terminated: namespaces %v (%v), addresses %v; want none", names, err, w.kernel())
+		w.fatalf("after all instances were terminated: namespaces %v (%v), addresses %v; want none", names, err,
+			w.kernel())
 	}
 	for range 4 {
 		if _, err := w.nets.AllocateAddress(t.Context(), account, nil); err != nil {
@@ -84,7 +85,8 @@ func TestReleasedAddressNeverReachesFormerOwner(t *testing.T) {
 func inPrivateNamespace(t *testing.T) bool {
 	const marker = "AUREOLE_TEST_PRIVATE_NAMESPACE"
 	if os.Getenv(marker) != "" {
-		if err := errors.Join(os.MkdirAll(link.Dir, 0o755), syscall.Mount("tmpfs", link.Dir, "tmpfs", 0, "")); err != nil {
+		if err := errors.Join(os.MkdirAll(link.Dir, 0o755),
+			syscall.Mount("tmpfs", link.Dir, "tmpfs", 0, "")); err != nil {
 			t.Fatalf("mounting %s: %v", link.Dir, err)
 		}
 		if err := netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}); err != nil {
@@ -145,7 +147,8 @@ type addressWorld struct {
 
 func newAddressWorld(t *testing.T) *addressWorld {
 	ctx, store := t.Context(), localtest.Open(t, vfs.NewMem())
-	w := &addressWorld{plan: &plan{TB: t, store: store}, rand: rand.New(rand.NewPCG(*addressSeed, 0)), running: map[string]bool{}}
+	w := &addressWorld{plan: &plan{TB: t, store: store}, rand: rand.New(rand.NewPCG(*addressSeed, 0)),
+		running: map[string]bool{}}
 	var err error
 	w.nets, err = network.Open(ctx, network.Config{Store: store, Region: "us-east-1", Limits: network.DefaultLimits(),
 		Zones:      []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}},
@@ -195,7 +198,8 @@ func (w *addressWorld) restart(fault string) {
 }
 
 func (w *addressWorld) hostStep() {
-	faults := []string{"", "", "", "", "failure", "invalid interface", "unknown group", "invalid ACL", "invalid network"}
+	faults := []string{"", "", "", "", "failure", "invalid interface", "unknown group", "invalid ACL",
+		"invalid network"}
 	fault, restart := faults[w.rand.IntN(len(faults))], w.rand.IntN(8) == 0
 	w.history = append(w.history, fmt.Sprintf("host applies: fault %q, restart %t", fault, restart))
 	if restart {
@@ -237,8 +241,9 @@ func (w *addressWorld) tenantStep(tn *tenant) {
 	case call == 0 && len(tn.instances) < 3:
 		instance = ids.New(ids.Instance)
 		what, err = "launches", w.transact(tn, func(tx *network.Tx) error {
-			_, err := tx.CreateInterface(network.InterfaceSpec{Subnet: tn.subnet, SecondaryN: 1, AutoPublic: new(second == 0),
-				Attach: &network.Attach{Instance: instance, DeleteOnTermination: true}})
+			_, err := tx.CreateInterface(network.InterfaceSpec{Subnet: tn.subnet, SecondaryN: 1,
+				AutoPublic: new(second == 0),
+				Attach:     &network.Attach{Instance: instance, DeleteOnTermination: true}})
 			return err
 		})
 		if err == nil {
@@ -262,8 +267,9 @@ func (w *addressWorld) tenantStep(tn *tenant) {
 	case call <= 7 && eip != nil && instance != "":
 		nic := w.nets.InterfacesOf(instance)[0]
 		what = "associates"
-		_, err = w.nets.AssociateAddress(ctx, tn.account, network.AssociateSpec{Allocation: eip.Allocation, Interface: nic.ID,
-			Private: nic.Addresses[second].Private, Reassociate: true})
+		_, err = w.nets.AssociateAddress(ctx, tn.account,
+			network.AssociateSpec{Allocation: eip.Allocation, Interface: nic.ID,
+				Private: nic.Addresses[second].Private, Reassociate: true})
 	case call == 8 && second == 0:
 		what = "adds a block that covers the pool"
 		_, err = w.nets.AssociateCIDR(ctx, tn.account, tn.vpc, netip.MustParsePrefix("100.65.0.0/24"))

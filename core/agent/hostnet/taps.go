@@ -61,8 +61,8 @@ func (h *Network) Unplug(ctx context.Context, id string) error {
 // InterfaceCount returns how many network interfaces an instance has.
 func (h *Network) InterfaceCount(id string) int { return len(h.cfg.Network.InterfacesOf(id)) }
 
-// maxFlows is how many tracked connections move with an instance; they take less than 8 MiB. The others go on only when
-// a side sends that the groups allow to begin a connection.
+// maxFlows is how many tracked connections migrate with an instance; they take less than 8 MiB. The others go on only
+// when a side sends that the groups allow to begin a connection.
 const maxFlows = 40_000
 
 // ExportFlows returns the tracked connections of an instance, for ImportFlows on the target of its migration.

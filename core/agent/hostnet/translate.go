@@ -11,7 +11,8 @@ import (
 // translate converts the desired network of a VPC to a netfw.Network. For unchanged records it uses the results in old
 // again.
 func (h *Network) translate(d *network.DesiredVPC, old *appliedVPC) netfw.Network {
-	n := netfw.Network{ID: d.VPC.ID, Domain: h.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport, ACLs: map[string]netfw.ACL{}}
+	n := netfw.Network{ID: d.VPC.ID, Domain: h.cfg.Network.PrivateDomain(), NoDNS: !d.VPC.DNSSupport,
+		ACLs: map[string]netfw.ACL{}}
 	n.CIDRs = d.VPC.Blocks()
 	n.Routes = make(map[string]netfw.RouteTable, len(d.Subnets))
 	for _, s := range d.Subnets {
@@ -78,7 +79,8 @@ func translateACL(acl *network.ACL) (out netfw.ACL) {
 		if !e.CIDR.Addr().Is4() {
 			continue
 		}
-		entry := netfw.ACLEntry{Allow: e.Allow, Rule: netfw.Rule{Protocol: e.Protocol, From: e.From, To: e.To, CIDR: e.CIDR}}
+		entry := netfw.ACLEntry{Allow: e.Allow,
+			Rule: netfw.Rule{Protocol: e.Protocol, From: e.From, To: e.To, CIDR: e.CIDR}}
 		if e.Protocol == network.ICMP || e.Protocol == network.ICMPv6 {
 			entry.From, entry.To = e.ICMPType, e.ICMPCode
 		}
@@ -94,13 +96,16 @@ func translateACL(acl *network.ACL) (out netfw.ACL) {
 // addResourceName tells the resolver the name with the id of an interface's instance, if it is to know it.
 func addResourceName(n *netfw.Network, e *network.Interface) {
 	if e.Attachment != nil && e.Attachment.ResourceNameA {
-		n.Records = append(n.Records, netfw.Record{Name: e.Attachment.Instance + "." + n.Domain, Addresses: []netip.Addr{e.Addresses[0].Private}})
+		n.Records = append(n.Records,
+			netfw.Record{Name: e.Attachment.Instance + "." + n.Domain, Addresses: []netip.Addr{e.Addresses[0].Private}})
 	}
 }
 
 // lastApplied returns what translate made of the records in v. It leaves out the interfaces if the VPC or one of its
 // subnets has changed, because interfaces depend on them.
-func (v *appliedVPC) lastApplied(d *network.DesiredVPC) (map[*network.Interface]*netfw.Interface, map[*network.Group]*netfw.Group) {
+func (v *appliedVPC) lastApplied(
+	d *network.DesiredVPC,
+) (map[*network.Interface]*netfw.Interface, map[*network.Group]*netfw.Group) {
 	if v == nil {
 		return nil, nil
 	}
@@ -140,7 +145,7 @@ func (h *Network) translateInterface(e *network.Interface, v *network.VPC) netfw
 	return i
 }
 
-// translateRemote adds the interfaces on other hosts to n. Those that are on this host too are moving, and their
+// translateRemote adds the interfaces on other hosts to n. Those that are on this host too are migrating, and their
 // packets go to the host that the store names.
 func (h *Network) translateRemote(n *netfw.Network, d *network.DesiredVPC, old *appliedVPC) {
 	if n.VNI = d.VNI; n.VNI == 0 {
@@ -163,7 +168,8 @@ func (h *Network) translateRemote(n *netfw.Network, d *network.DesiredVPC, old *
 		if !ok {
 			addresses = h.translateInterface(e, d.VPC).Addresses
 		}
-		n.Remote = append(n.Remote, netfw.Remote{ID: e.ID, Host: r.Host, Addresses: addresses, AnySource: !e.SourceDestCheck})
+		n.Remote = append(n.Remote, netfw.Remote{ID: e.ID, Host: r.Host, Addresses: addresses,
+			AnySource: !e.SourceDestCheck})
 		if i := local[e.ID]; i != nil {
 			i.Standby = true
 		} else {

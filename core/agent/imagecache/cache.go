@@ -95,7 +95,8 @@ func (c *cache) fetch(ctx context.Context, b records.Blob, path string) (err err
 		return errors.Join(fmt.Errorf("fetch %s: %w", b.Key, err), hostfs.Remove(fetched))
 	}
 	if got := hex.EncodeToString(h.Sum(nil)); got != b.SHA256 {
-		return errors.Join(fmt.Errorf("%w: %s has the hash %s instead of %s", ErrUnusable, b.Key, got, b.SHA256), hostfs.Remove(fetched))
+		return errors.Join(fmt.Errorf("%w: %s has the hash %s instead of %s", ErrUnusable, b.Key, got, b.SHA256),
+			hostfs.Remove(fetched))
 	}
 	if err := c.share(ctx, fetched); err != nil {
 		return errors.Join(err, hostfs.Remove(fetched))
@@ -119,7 +120,8 @@ func (c *cache) prune(needed map[string]bool) (removed []string, err error) {
 		}
 		// With the singleflight group no download of this file runs at the same time. A later request downloads it
 		// again.
-		_, ferr, _ := c.flight.Do(name, func() (any, error) { return nil, hostfs.Remove(filepath.Join(c.dir, e.Name())) })
+		_, ferr, _ := c.flight.Do(name,
+			func() (any, error) { return nil, hostfs.Remove(filepath.Join(c.dir, e.Name())) })
 		err = errors.Join(err, ferr)
 		removed = append(removed, e.Name())
 	}

@@ -27,8 +27,9 @@ func (f *fakeObjects) Get(context.Context, string) (io.ReadCloser, int64, error)
 	return io.NopCloser(strings.NewReader(f.body)), int64(len(f.body)), nil
 }
 
-// An image is fetched once, however many ask; one that is not what it was is refused and not kept; what nobody needs goes.
-func TestCache(t *testing.T) {
+// An image is fetched once, however many ask; one that is not what it was is refused and not kept; what nobody needs
+// goes.
+func TestCacheFetchesOnceVerifiesAndPrunes(t *testing.T) {
 	sum := sha256.Sum256([]byte("image"))
 	blob := records.Blob{Key: "k", Size: 5, SHA256: hex.EncodeToString(sum[:])}
 	objects := &fakeObjects{body: "imagE"}

@@ -141,7 +141,8 @@ func (c *Controller) reconcileFastRestores(ctx context.Context) error {
 		}
 		err := c.cfg.Files.copySnapshot(ctx, &f.From)
 		if records.Problem(err) != "" {
-			c.log.Error("fast restore is disabled: the snapshot cannot be read", "snapshot", f.From.Snapshot, "err", err)
+			c.log.Error("fast restore is disabled: the snapshot cannot be read", "snapshot", f.From.Snapshot,
+				"err", err)
 			_, err = c.cfg.FastRestores.SetFastRestore(ctx, f.From.Account, f.From.Snapshot, f.Zone, false)
 		} else if err == nil && f.Enabled == 0 {
 			err = c.cfg.FastRestores.FastRestoreEnabled(ctx, *f)
@@ -153,7 +154,9 @@ func (c *Controller) reconcileFastRestores(ctx context.Context) error {
 
 // Prune removes the cached files that are needed neither by the given instances and volumes of this host, nor by an
 // image that can be launched, nor by a fast restore.
-func (c *Controller) Prune(ctx context.Context, instances []*records.Instance, volumes map[string]*records.Volume) error {
+func (c *Controller) Prune(
+	ctx context.Context, instances []*records.Instance, volumes map[string]*records.Volume,
+) error {
 	needed := map[string]bool{}
 	for _, i := range instances {
 		for _, b := range bootFiles(&i.Source) {

@@ -54,7 +54,8 @@ type Store struct {
 func OpenStore(ctx context.Context, cfg StoreConfig) (*Store, error) {
 	dir := cfg.Dir.Images()
 	s := &Store{
-		cfg: cfg, log: cfg.Logger, cache: newCache(dir, cfg.Objects, cfg.Hypervisor.Share), warming: semaphore.NewWeighted(1),
+		cfg: cfg, log: cfg.Logger, cache: newCache(dir, cfg.Objects, cfg.Hypervisor.Share),
+		warming: semaphore.NewWeighted(1),
 	}
 	if err := vm.PrepareDirs(ctx, cfg.Hypervisor, dir, cfg.Dir.Warm()); err != nil {
 		return nil, err

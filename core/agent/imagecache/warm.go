@@ -38,7 +38,8 @@ const (
 // pollEvery is the interval at which the console of a booting image is read.
 const pollEvery = 500 * time.Millisecond
 
-var errNotWaiting = errs.New(errs.Invalid, "", "The guest did not write %q to its console within %v", warmLine, warmLimit)
+var errNotWaiting = errs.New(errs.Invalid, "", "The guest did not write %q to its console within %v", warmLine,
+	warmLimit)
 
 func (s *Store) warmDirOf(img *records.Image) string {
 	return filepath.Join(s.cfg.Dir.Warm(), img.ID, strconv.FormatInt(img.FastLaunch.RequestedAt, 10))
@@ -73,7 +74,8 @@ func (s *Store) warm(ctx context.Context, img *records.Image, root *records.Volu
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(s.cfg.Hypervisor.Define(ctx, spec), s.cfg.Hypervisor.Start(ctx, img.ID), s.cfg.Hypervisor.Resume(ctx, img.ID)); err != nil {
+	if err := cmp.Or(s.cfg.Hypervisor.Define(ctx, spec), s.cfg.Hypervisor.Start(ctx, img.ID),
+		s.cfg.Hypervisor.Resume(ctx, img.ID)); err != nil {
 		return err
 	}
 	if err := s.awaitWarm(ctx, img, spec.ConsoleLog); err != nil {
@@ -84,7 +86,8 @@ func (s *Store) warm(ctx context.Context, img *records.Image, root *records.Volu
 	if err != nil {
 		return err
 	}
-	err = cmp.Or(vm.SaveState(ctx, s.cfg.Hypervisor, img.ID, f), f.Close(), vm.Remove(ctx, s.cfg.Hypervisor, img.ID), hostfs.Sync(spec.MemoryFile), hostfs.Sync(spec.Disks[0].Path),
+	err = cmp.Or(vm.SaveState(ctx, s.cfg.Hypervisor, img.ID, f), f.Close(), vm.Remove(ctx, s.cfg.Hypervisor, img.ID),
+		hostfs.Sync(spec.MemoryFile), hostfs.Sync(spec.Disks[0].Path),
 		s.sealWarm(ctx, img.ID, s.warmDirOf(img)))
 	if err != nil {
 		return err
@@ -94,14 +97,18 @@ func (s *Store) warm(ctx context.Context, img *records.Image, root *records.Volu
 
 func (s *Store) makeWarmFiles(ctx context.Context, img *records.Image, root *records.Volume) (*hypervisor.Spec, error) {
 	f, dir := img.FastLaunch, s.warmDirOf(img)
-	spec := vm.NewSpec(&records.Instance{ID: img.ID, Type: f.Type, VCPUs: f.VCPUs, MemoryMiB: f.MemoryMiB, Architecture: img.Architecture})
-	spec.Identity.Asset, spec.MemoryFile, spec.ConsoleLog = warmAsset, filepath.Join(dir, warmMemory), filepath.Join(dir, "console.log")
+	spec := vm.NewSpec(&records.Instance{ID: img.ID, Type: f.Type, VCPUs: f.VCPUs, MemoryMiB: f.MemoryMiB,
+		Architecture: img.Architecture})
+	spec.Identity.Asset, spec.MemoryFile, spec.ConsoleLog = warmAsset, filepath.Join(dir, warmMemory),
+		filepath.Join(dir, "console.log")
 	backing, err := s.Backing(ctx, root)
 	if err != nil {
 		return nil, err
 	}
-	spec.Disks = []hypervisor.Disk{{Serial: "warm", Path: filepath.Join(dir, warmDisk), Format: hypervisor.QCOW2, Backing: backing}}
-	return spec, cmp.Or(os.MkdirAll(dir, 0o711), s.cfg.Hypervisor.Prepare(ctx, dir), s.SetBoot(ctx, &img.Source, spec), s.cfg.Creator.Create(ctx, &spec.Disks[0], root.SizeGiB, nil),
+	spec.Disks = []hypervisor.Disk{{Serial: "warm", Path: filepath.Join(dir, warmDisk), Format: hypervisor.QCOW2,
+		Backing: backing}}
+	return spec, cmp.Or(os.MkdirAll(dir, 0o711), s.cfg.Hypervisor.Prepare(ctx, dir), s.SetBoot(ctx, &img.Source, spec),
+		s.cfg.Creator.Create(ctx, &spec.Disks[0], root.SizeGiB, nil),
 		os.WriteFile(spec.MemoryFile, nil, 0o600), os.Truncate(spec.MemoryFile, spec.Memory))
 }
 
@@ -112,7 +119,8 @@ func (s *Store) awaitWarm(ctx context.Context, img *records.Image, console strin
 		if err != nil || bytes.Contains(output, []byte(warmLine)) {
 			return err
 		}
-		if now, _, err := s.cfg.Images.WarmImage(ctx, img.ID); err == nil && (now == nil || now.FastLaunch.RequestedAt != img.FastLaunch.RequestedAt) {
+		if now, _, err := s.cfg.Images.WarmImage(ctx, img.ID); err == nil &&
+			(now == nil || now.FastLaunch.RequestedAt != img.FastLaunch.RequestedAt) {
 			return errors.New("the request was withdrawn")
 		}
 	}
@@ -121,14 +129,17 @@ func (s *Store) awaitWarm(ctx context.Context, img *records.Image, console strin
 
 // CopyWarmDisk copies the disk of a warm image to pathOf the root volume of an instance that has never run. It returns
 // the directory of the warm image, or "" if no warm image fits the instance. The caller holds the root volume's lock.
-func (s *Store) CopyWarmDisk(ctx context.Context, i *records.Instance, pathOf func(*records.Volume) string) (string, error) {
+func (s *Store) CopyWarmDisk(
+	ctx context.Context, i *records.Instance, pathOf func(*records.Volume) string,
+) (string, error) {
 	img, root, err := s.cfg.Images.WarmImage(ctx, i.Image)
 	if err != nil || img == nil || img.FastLaunch.VCPUs != i.VCPUs || img.FastLaunch.MemoryMiB != i.MemoryMiB {
 		return "", err
 	}
 	dir := s.warmDirOf(img)
 	v, err := s.cfg.Volumes.Volume(ctx, i.Account, i.Disks[0].Volume)
-	if err != nil || v.Key.Encrypted() || v.Mirrored || v.PlacementEpoch > 0 || v.SizeGiB != root.SizeGiB || v.Layer > 0 || !hostfs.Exists(filepath.Join(dir, warmState)) {
+	if err != nil || v.Key.Encrypted() || v.Mirrored || v.PlacementEpoch > 0 || v.SizeGiB != root.SizeGiB ||
+		v.Layer > 0 || !hostfs.Exists(filepath.Join(dir, warmState)) {
 		return "", err
 	}
 	if err := s.verifyWarm(ctx, i.Image, dir); ctx.Err() != nil {

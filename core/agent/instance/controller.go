@@ -165,7 +165,8 @@ func (c *Controller) list(ctx context.Context) ([]*records.Instance, map[string]
 // isAsDesired reports whether there is nothing to do for an instance. A closer look at each instance would find no
 // more: later changes are reported by the watches of the store and of the hypervisor.
 func isAsDesired(i *records.Instance, m hypervisor.State) bool {
-	return i.State == records.Running && i.Desired == records.Running && i.Reboots == i.Rebooted && m == hypervisor.StateRunning &&
+	return i.State == records.Running && i.Desired == records.Running && i.Reboots == i.Rebooted &&
+		m == hypervisor.StateRunning &&
 		i.Imaging == "" && i.MoveTo == "" && !hasDiskWork(i)
 }
 
@@ -201,7 +202,8 @@ func (c *Controller) Sweep(ctx context.Context) ([]*records.Instance, error) {
 	if err != nil {
 		return nil, err
 	}
-	visible, err := c.cfg.Hosting.VisibleTerminated(ctx) // after Bound, so that a terminating instance is in one of the two
+	// after Bound, so that a terminating instance is in one of the two
+	visible, err := c.cfg.Hosting.VisibleTerminated(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -22,21 +22,22 @@ import (
 //
 // Invariants:
 //
-//  1. The guest may run only on the host that the record names. One commit, compute's FinishMove, changes the host of the
-//     instance and of all its volumes. The transfer ends with both VMs paused, and the target resumes its VM only when its
-//     own reconcile reads that the instance is there.
-//  2. Each attempt has a number. The target accepts only calls with the number in the record, and FinishMove holds only for
-//     that number. The source ends the attempt by a commit before it resumes its guest (takeBack), so a FinishMove that was
-//     still on its way can no longer take effect.
-//  3. The source holds the locks of all volumes throughout an attempt, and begins none while a snapshot or a modification is
-//     pending. So only the guest and the migration itself change the files.
-//  4. Both ends write a marker file before any memory is transferred. If an instance with that marker has to be started, its
-//     VM is discarded and the guest boots, because the other end may have written to the disks since (dropMigrated).
+//  1. The guest may run only on the host that the record names. One commit, compute's FinishMove, changes the host of
+//     the instance and of all its volumes. The transfer ends with both VMs paused, and the target resumes its VM only
+//     when its own reconcile reads that the instance is there.
+//  2. Each attempt has a number. The target accepts only calls with the number in the record, and FinishMove holds only
+//     for that number. The source ends the attempt by a commit before it resumes its guest (takeBack), so a FinishMove
+//     that was still on its way can no longer take effect.
+//  3. The source holds the locks of all volumes throughout an attempt, and begins none while a snapshot or a
+//     modification is pending. So only the guest and the migration itself change the files.
+//  4. Both ends write a marker file before any memory is transferred. If an instance with that marker is to be
+//     started, its VM is discarded and the guest boots, because the other end may have written to the disks since
+//     (dropMigrated).
 //
 // The steps of an attempt (tryMigration):
 //
-//  1. The target becomes the mirror host of each volume. Mirrored volumes are brought in sync, and from then on every write
-//     reaches both hosts.
+//  1. The target becomes the mirror host of each volume. Mirrored volumes are brought in sync, and from then on every
+//     write reaches both hosts.
 //  2. A volume without a mirror is frozen and sent while the guest runs, in rounds, until its top layer is small.
 //  3. The hypervisor sends the memory, and leaves the guest paused. The tracked connections and the top layers follow.
 //  4. The end of the console log is sent, and for a hibernated instance the saved memory.
@@ -74,14 +75,16 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 	}
 	for try := 1; ; try++ {
 		seen := i
-		interrupted, failed := c.waitFor(ctx, seen, func(now *records.Instance) bool { return !sameMigration(seen, now) },
+		changed := func(now *records.Instance) bool { return !sameMigration(seen, now) }
+		interrupted, failed := c.waitFor(ctx, seen, changed,
 			func(ctx context.Context) error { return c.tryMigration(ctx, seen) })
 		if errors.Is(failed, volume.ErrBusy) {
 			c.queue.Add(ID(i.ID))
 			return pause(ctx, pollEvery)
 		}
 		var err error
-		if i, err = c.takeBack(ctx, i); err != nil || i == nil || failed == nil || interrupted || !sameMigration(seen, i) {
+		if i, err = c.takeBack(ctx, i); err != nil || i == nil || failed == nil || interrupted ||
+			!sameMigration(seen, i) {
 			return err
 		}
 		c.log.Warn("an instance has not migrated", "instance", i.ID, "to", i.MoveTo, "try", try, "err", failed)
@@ -95,7 +98,8 @@ func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hyperv
 }
 
 func sameMigration(a, b *records.Instance) bool {
-	return a.MoveTo == b.MoveTo && a.Boot == b.Boot && a.State == b.State && a.Hibernated == b.Hibernated && slices.Equal(a.Disks, b.Disks)
+	return a.MoveTo == b.MoveTo && a.Boot == b.Boot && a.State == b.State && a.Hibernated == b.Hibernated &&
+		slices.Equal(a.Disks, b.Disks)
 }
 
 // pause waits without holding a worker slot.
@@ -130,7 +134,7 @@ func (c *Controller) tryMigration(ctx context.Context, i *records.Instance) erro
 		return err
 	}
 	defer release()
-	var unmirrored []*records.Volume // those without a mirror
+	var unmirrored []*records.Volume
 	for _, id := range volumesOf(i) {
 		v, err := c.prepareVolume(ctx, i, id)
 		if err != nil {
@@ -180,5 +184,6 @@ func (c *Controller) receive(ctx context.Context, i *records.Instance, m *hyperv
 	if m == nil || i.State == records.Running {
 		return nil
 	}
-	return errors.Join(vm.Remove(ctx, c.cfg.Hypervisor, i.ID), c.cfg.Network.Unplug(ctx, i.ID)) // its directory may have arrived
+	// its directory may have arrived
+	return errors.Join(vm.Remove(ctx, c.cfg.Hypervisor, i.ID), c.cfg.Network.Unplug(ctx, i.ID))
 }

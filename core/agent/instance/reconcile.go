@@ -24,13 +24,14 @@ import (
 //
 // Invariants:
 //
-//  1. The record says what is desired, and the hypervisor says what is. The queue only names instances to look at, so losing
-//     the queue loses nothing: an agent that starts enqueues every instance that is not as desired.
-//  2. Every step can be repeated. The two facts that neither the record nor the hypervisor can tell are kept as marker files:
-//     that a VM may have only part of its memory (restoringPath), and that a VM was an end of a migration (migratedPath).
+//  1. The record says what is desired, and the hypervisor says what is. The queue only names instances to look at, so
+//     losing the queue loses nothing: an agent that starts enqueues every instance that is not as desired.
+//  2. Every step can be repeated. Two facts that neither the record nor the hypervisor can tell are kept as marker
+//     files: that a VM may have only part of its memory (restoringPath), and that a VM was an end of a migration
+//     (migratedPath).
 //  3. One goroutine at a time reconciles an instance. A change during a call causes another call.
-//  4. A VM is created paused. It is resumed only after its taps are behind the firewall and, if another host could take the
-//     instance over, its emulator is behind the fence.
+//  4. A VM is created paused. It is resumed only after its taps are behind the firewall and, if another host could take
+//     the instance over, its emulator is behind the fence.
 //  5. A state is reported only after it holds. The report that an instance is terminated releases its addresses and its
 //     capacity, so that report comes after the VM, the taps and the files are gone.
 //  6. A report names the boot that was observed, so a late report cannot be mistaken for one about a later start.
@@ -73,8 +74,10 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 	if err != nil {
 		return err
 	}
-	if i != nil && i.Host == c.cfg.Host && i.Fenced && !i.Force && i.State != records.Stopped && on(m) && m.State == hypervisor.StatePaused {
-		if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil { // it may have just arrived, and the driver resumes a guest to shut it down
+	if i != nil && i.Host == c.cfg.Host && i.Fenced && !i.Force && i.State != records.Stopped && on(m) &&
+		m.State == hypervisor.StatePaused {
+		// it may have just arrived, and the driver resumes a guest to shut it down
+		if err := c.cfg.Fence.EnsureFenced(ctx, i); err != nil {
 			return err
 		}
 	}
@@ -211,7 +214,9 @@ const pollEvery = 500 * time.Millisecond
 
 // waitFor runs f, which waits for a guest, and cancels it if the instance is gone or other returns true for it. It
 // reports whether it cancelled f.
-func (c *Controller) waitFor(ctx context.Context, i *records.Instance, other func(now *records.Instance) bool, f func(context.Context) error) (interrupted bool, err error) {
+func (c *Controller) waitFor(
+	ctx context.Context, i *records.Instance, other func(now *records.Instance) bool, f func(context.Context) error,
+) (interrupted bool, err error) {
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() {

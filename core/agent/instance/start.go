@@ -47,7 +47,8 @@ func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervis
 		i = now
 	}
 	began := time.Now()
-	waited := began.Sub(records.Time(i.Launched)) // from wall clocks, so wrong if the clock was set; other durations are monotonic
+	// from wall clocks, so wrong if the clock was set; other durations are monotonic
+	waited := began.Sub(records.Time(i.Launched))
 	took := steps{last: began, list: []slog.Attr{slog.Duration("waited", waited)}}
 	if off {
 		err := c.createVM(ctx, i, &took)
@@ -161,6 +162,7 @@ func (c *Controller) createVM(ctx context.Context, i *records.Instance, took *st
 
 // isPermanent reports whether another try would fail in the same way. The instance is then reported as failed at once.
 func isPermanent(err error) bool {
-	return errors.Is(err, hypervisor.ErrInvalid) || errors.Is(err, hypervisor.ErrNoCapacity) || errors.Is(err, hypervisor.ErrForeign) ||
+	return errors.Is(err, hypervisor.ErrInvalid) || errors.Is(err, hypervisor.ErrNoCapacity) ||
+		errors.Is(err, hypervisor.ErrForeign) ||
 		errors.Is(err, imagecache.ErrUnusable) || records.Problem(err) != ""
 }

@@ -14,7 +14,8 @@ import (
 func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
 	if on(m) {
 		var err error
-		if i.Force || m.State == hypervisor.StateCrashed || i.Fenced && i.State == records.Stopped { // stopped while this host was lost
+		// stopped while this host was lost
+		if i.Force || m.State == hypervisor.StateCrashed || i.Fenced && i.State == records.Stopped {
 			err = c.cfg.Hypervisor.Destroy(ctx, i.ID)
 		} else if i.Hibernated {
 			err = c.hibernate(ctx, i)
@@ -45,10 +46,13 @@ func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hyperviso
 	return c.report(ctx, i, records.Observation{Kind: records.ObservedStopped})
 }
 
+// cannotWait reports whether the owner no longer wants to wait for the guest to shut down or hibernate.
+func cannotWait(i *records.Instance) bool { return i.Force || i.Desired == records.Terminated }
+
 // stopGently asks the guest to shut down. It destroys the VM if a forced stop or a termination is requested
 // meanwhile.
 func (c *Controller) stopGently(ctx context.Context, i *records.Instance) error {
-	forced, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Force || now.Desired == records.Terminated },
+	forced, err := c.waitFor(ctx, i, cannotWait,
 		func(ctx context.Context) error { return c.cfg.Hypervisor.Stop(ctx, i.ID, c.cfg.StopGrace) })
 	if forced {
 		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
@@ -59,12 +63,13 @@ func (c *Controller) stopGently(ctx context.Context, i *records.Instance) error 
 // hibernate saves the memory of an instance and turns its VM off. If the memory cannot be saved, the guest is shut
 // down, as in EC2.
 func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
-	dropped, err := c.waitFor(ctx, i, func(now *records.Instance) bool { return now.Force || now.Desired == records.Terminated },
+	dropped, err := c.waitFor(ctx, i, cannotWait,
 		func(ctx context.Context) error { return c.cfg.Files.saveMemory(ctx, i) })
 	switch {
 	case dropped:
 		return c.cfg.Hypervisor.Destroy(ctx, i.ID)
-	case err == nil, ctx.Err() != nil, errors.Is(err, hypervisor.ErrUnavailable), errs.KindOf(err) == errs.Unavailable, c.cfg.Files.hasMemory(i.ID):
+	case err == nil, ctx.Err() != nil, errors.Is(err, hypervisor.ErrUnavailable), errs.KindOf(err) == errs.Unavailable,
+		c.cfg.Files.hasMemory(i.ID):
 		return err
 	}
 	c.log.Error("an instance cannot hibernate and is shut down", "instance", i.ID, "err", err)
@@ -123,7 +128,8 @@ func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.Machine
 	if err := c.cfg.Network.Unplug(ctx, id); err != nil {
 		return err
 	}
-	if err := c.cfg.Hypervisor.Undefine(ctx, id); err != nil { // also without a VM: a power cut may have left a part of one
+	// also without a VM: a power cut may have left a part of one
+	if err := c.cfg.Hypervisor.Undefine(ctx, id); err != nil {
 		return err
 	}
 	return c.cfg.Directories.remove(id)

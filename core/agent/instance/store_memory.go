@@ -58,7 +58,8 @@ func (st *Store) saveMemory(ctx context.Context, i *records.Instance) error {
 		if err != nil {
 			return err
 		}
-		if err := st.writeMemory(ctx, i, &hypervisor.Disk{Path: path + hostfs.Partial, Format: hypervisor.QCOW2, Key: root.Key}); err != nil {
+		file := &hypervisor.Disk{Path: path + hostfs.Partial, Format: hypervisor.QCOW2, Key: root.Key}
+		if err := st.writeMemory(ctx, i, file); err != nil {
 			return err
 		}
 		if err := hostfs.RenameDurably(path+hostfs.Partial, path); err != nil {
@@ -88,7 +89,8 @@ func (st *Store) writeMemory(ctx context.Context, i *records.Instance, file *hyp
 func (st *Store) readMemory(ctx context.Context, spec *hypervisor.Spec) (err error) {
 	file := &hypervisor.Disk{Path: st.memoryPath(spec.Name), Format: hypervisor.QCOW2, Key: spec.Disks[0].Key}
 	dev, err := image.Open(ctx, file)
-	for try := 0; err != nil && try < 20 && controller.Sleep(ctx, time.Second); try++ { // the tool of a server that was killed may still have it
+	// the tool of a server that was killed may still have it
+	for try := 0; err != nil && try < 20 && controller.Sleep(ctx, time.Second); try++ {
 		dev, err = image.Open(ctx, file)
 	}
 	if err != nil {
@@ -104,7 +106,9 @@ func (st *Store) readMemory(ctx context.Context, spec *hypervisor.Spec) (err err
 
 // restore starts a VM, paused, from the memory of its hibernation or from the warm image in the directory warm. It
 // returns false if the VM has to boot instead.
-func (st *Store) restore(ctx context.Context, i *records.Instance, spec *hypervisor.Spec, warm string) (restored bool, err error) {
+func (st *Store) restore(
+	ctx context.Context, i *records.Instance, spec *hypervisor.Spec, warm string,
+) (restored bool, err error) {
 	mark := st.restoringPath(i.ID)
 	if warm == "" && (!i.Hibernated || !hostfs.Exists(st.memoryPath(i.ID))) {
 		return false, hostfs.Remove(mark)

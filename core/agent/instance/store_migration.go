@@ -122,7 +122,8 @@ func (st *Store) callTarget(ctx context.Context, m peer.Method, i *records.Insta
 	if err != nil {
 		return nil, err
 	}
-	return st.cfg.Call(ctx, i.MoveTo, m, peer.Message{}.Bytes([]byte(i.ID)).Uint(uint64(i.MoveNumber)).Bytes([]byte(processor)))
+	request := peer.Message{}.Bytes([]byte(i.ID)).Uint(uint64(i.MoveNumber)).Bytes([]byte(processor))
+	return st.cfg.Call(ctx, i.MoveTo, m, request)
 }
 
 // ServeMigration handles MethodMigrate. It calls cancel, which must end the call, when this host gives the migration
@@ -196,7 +197,8 @@ func (st *Store) receiveVM(ctx context.Context, c *peer.Conn, i *records.Instanc
 func (st *Store) prepareArrival(ctx context.Context, i *records.Instance) (*hypervisor.Spec, error) {
 	spec := vm.NewSpec(i)
 	spec.ConsoleLog, spec.LateDisks = st.cfg.Dir.Console(i.ID), true
-	err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, i.ID), st.cfg.Network.Unplug(ctx, i.ID), st.cfg.Directories.create(i.ID), os.WriteFile(st.migratedPath(i.ID), nil, 0o600),
+	err := errors.Join(vm.Remove(ctx, st.cfg.Hypervisor, i.ID), st.cfg.Network.Unplug(ctx, i.ID),
+		st.cfg.Directories.create(i.ID), os.WriteFile(st.migratedPath(i.ID), nil, 0o600),
 		st.cfg.Images.SetBoot(ctx, &i.Source, spec))
 	if err != nil {
 		return nil, err

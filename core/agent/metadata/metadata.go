@@ -58,13 +58,14 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 		return nil, imds.ErrNotFound
 	}
 	m := &imds.Instance{
-		ID: i.ID, AccountID: i.Account, ImageID: i.Image, InstanceType: i.Type, Architecture: i.Architecture, ReservationID: i.Reservation,
-		LaunchIndex: i.LaunchIndex, Launched: records.Time(i.Launched), Region: src.cfg.Region, AvailabilityZone: i.Zone,
-		AvailabilityZoneID: src.cfg.Network.ZoneID(i.Zone), Domain: "amazonaws.com", UserData: i.UserData,
+		ID: i.ID, AccountID: i.Account, ImageID: i.Image, InstanceType: i.Type, Architecture: i.Architecture,
+		ReservationID: i.Reservation, LaunchIndex: i.LaunchIndex, Launched: records.Time(i.Launched),
+		Region: src.cfg.Region, AvailabilityZone: i.Zone, AvailabilityZoneID: src.cfg.Network.ZoneID(i.Zone),
+		Domain: "amazonaws.com", UserData: i.UserData,
 		BlockDevices: map[string]string{"ami": i.RootName, "root": i.RootName},
-		Disabled:     i.Metadata.Endpoint == "disabled", TokenRequired: i.Metadata.Tokens == "required", HopLimit: i.Metadata.HopLimit,
-		TagsEnabled: i.Metadata.Tags == "enabled", Role: src.role(ctx, i), CanHibernate: i.CanHibernate,
-		PlacementGroup: i.Placement.Name, Partition: i.Placement.Partition,
+		Disabled:     i.Metadata.Endpoint == "disabled", TokenRequired: i.Metadata.Tokens == "required",
+		HopLimit: i.Metadata.HopLimit, TagsEnabled: i.Metadata.Tags == "enabled", Role: src.role(ctx, i),
+		CanHibernate: i.CanHibernate, PlacementGroup: i.Placement.Name, Partition: i.Placement.Partition,
 	}
 	for n := range i.Disks {
 		if n > 0 { // EC2's names, without /dev/
@@ -94,7 +95,8 @@ func (src *Source) Instance(ctx context.Context, vpc, iface string) (*imds.Insta
 }
 
 func (src *Source) describeInterface(e *network.Interface) imds.Interface {
-	out := imds.Interface{ID: e.ID, MAC: e.MAC, OwnerID: e.Account, SubnetID: e.Subnet, VPCID: e.VPC, GroupIDs: e.Groups,
+	out := imds.Interface{ID: e.ID, MAC: e.MAC, OwnerID: e.Account, SubnetID: e.Subnet, VPCID: e.VPC,
+		GroupIDs:  e.Groups,
 		PublicIPs: map[netip.Addr]netip.Addr{}}
 	if at := e.Attachment; at != nil {
 		out.DeviceIndex, out.NetworkCard = at.DeviceIndex, at.NetworkCard

@@ -42,7 +42,9 @@ func (src *Source) role(ctx context.Context, i *records.Instance) *imds.Role {
 }
 
 // credentialsOf returns the present credentials of an instance, or new ones if they are due.
-func (src *Source) credentialsOf(ctx context.Context, i *records.Instance, r *iam.Role, withToken bool) (imds.Credentials, error) {
+func (src *Source) credentialsOf(
+	ctx context.Context, i *records.Instance, r *iam.Role, withToken bool,
+) (imds.Credentials, error) {
 	delivery := "1.0"
 	if withToken {
 		delivery = "2.0"
@@ -56,10 +58,12 @@ func (src *Source) credentialsOf(ctx context.Context, i *records.Instance, r *ia
 	}
 	arn := []string{"arn:aws:ec2:" + src.cfg.Region + ":" + i.Account + ":instance/" + i.ID}
 	c, err := src.cfg.IAM.AssumeServiceRole(ctx, iam.ServiceRole{
-		Service: "ec2.amazonaws.com", Account: i.Account, Role: r.ARN, Session: i.ID, Seconds: int((src.cfg.RoleRotation + credentialsOverlap).Seconds()),
+		Service: "ec2.amazonaws.com", Account: i.Account, Role: r.ARN, Session: i.ID,
+		Seconds: int((src.cfg.RoleRotation + credentialsOverlap).Seconds()),
 		Context: map[string][]string{"aws:sourcearn": arn},
 		Keys: map[string][]string{
-			"ec2:roledelivery": {delivery}, "ec2:sourceinstancearn": arn, "aws:ec2instancesourcevpc": {i.VPC}, "aws:ec2instancesourceprivateipv4": {i.PrivateIP},
+			"ec2:roledelivery": {delivery}, "ec2:sourceinstancearn": arn, "aws:ec2instancesourcevpc": {i.VPC},
+			"aws:ec2instancesourceprivateipv4": {i.PrivateIP},
 		},
 	})
 	if errs.KindOf(err) == errs.Denied {
@@ -72,7 +76,8 @@ func (src *Source) credentialsOf(ctx context.Context, i *records.Instance, r *ia
 		given.byAssociation = map[string]imds.Credentials{}
 	}
 	given.byAssociation[name] = imds.Credentials{
-		AccessKeyID: c.Principal.AccessKeyID, SecretAccessKey: c.Secret.Reveal(), Token: c.SessionToken.Reveal(), LastUpdated: c.Principal.Issued, Expiration: c.Expires,
+		AccessKeyID: c.Principal.AccessKeyID, SecretAccessKey: c.Secret.Reveal(),
+		Token: c.SessionToken.Reveal(), LastUpdated: c.Principal.Issued, Expiration: c.Expires,
 	}
 	return given.byAssociation[name], nil
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 )
 
-// confirmAfter is how long observations must agree before a guest that has passed fails, or failed volumes pass. The agent
-// keeps resuming a VM that a disk error has paused, so such a VM runs for a moment now and then.
+// confirmAfter is how long observations must agree before a guest that has passed fails, or failed volumes pass. The
+// agent keeps resuming a VM that a disk error has paused, so such a VM runs for a moment now and then.
 const confirmAfter = 15 * time.Second
 
 // check turns a series of observations into the result of one status check.
@@ -38,7 +38,8 @@ type instanceChecks struct {
 	next           time.Time // when the instance is checked again
 }
 
-// newInstanceChecks continues with the stored results, so that a restart of the agent or a migration does not change them.
+// newInstanceChecks continues with the stored results, so that a restart of the agent or a migration does not change
+// them.
 func newInstanceChecks(i *records.Instance) *instanceChecks {
 	c := &instanceChecks{instance: i}
 	c.guest.result.Status, c.volumes.result.Status = records.CheckInitializing, records.CheckInitializing
@@ -51,7 +52,8 @@ func newInstanceChecks(i *records.Instance) *instanceChecks {
 // observe records what one round has found of the guest and of the volumes.
 func (c *instanceChecks) observe(now time.Time, guest, volumes records.CheckStatus) {
 	delay := confirmAfter
-	if volumes == records.CheckFailed || volumes == records.CheckPassed && c.volumes.result.Status != records.CheckFailed {
+	if volumes == records.CheckFailed ||
+		volumes == records.CheckPassed && c.volumes.result.Status != records.CheckFailed {
 		delay = 0
 	}
 	c.volumes.observe(now, volumes, delay)
@@ -76,6 +78,7 @@ func (c *instanceChecks) booting() bool { return c.guest.result.Status == record
 // results returns the results as a host stores them.
 func (c *instanceChecks) results(host string) records.StatusChecks {
 	return records.StatusChecks{
-		Host: host, Boot: c.instance.Boot, Rebooted: c.instance.Rebooted, Guest: c.guest.result, Volumes: c.volumes.result,
+		Host: host, Boot: c.instance.Boot, Rebooted: c.instance.Rebooted, Guest: c.guest.result,
+		Volumes: c.volumes.result,
 	}
 }

@@ -34,8 +34,9 @@ type host struct {
 func onHost(t *testing.T, test func(*host)) {
 	synctest.Test(t, func(t *testing.T) {
 		h := &host{T: t, vm: hypervisor.Machine{Name: "i-1", State: hypervisor.StateRunning}}
-		h.instance = records.Instance{ID: "i-1", Host: "host", Boot: 1, State: records.Running, Changed: time.Now().UnixMilli(),
-			Disks: []records.Disk{{Volume: "vol-1"}}}
+		h.instance = records.Instance{ID: "i-1", Host: "host", Boot: 1, State: records.Running,
+			Changed: time.Now().UnixMilli(),
+			Disks:   []records.Disk{{Volume: "vol-1"}}}
 		h.startMonitor(h.probe)
 		defer func() { h.stop() }()
 		test(h)
@@ -188,7 +189,8 @@ func TestUnchangedStatusIsNeitherCommittedNorRead(t *testing.T) {
 		reads := h.reads
 		h.after(time.Hour, "passed passed")
 		if h.commits != 1 || h.reads != reads {
-			h.Errorf("one boot and a quiet hour took %d commits and %d further reads, want 1 and 0", h.commits, h.reads-reads)
+			h.Errorf("one boot and a quiet hour took %d commits and %d further reads, want 1 and 0", h.commits,
+				h.reads-reads)
 		}
 	})
 }

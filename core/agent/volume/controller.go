@@ -54,7 +54,8 @@ func New(cfg Config) *Controller {
 	}
 	c.volumes = c.newQueue("volume", c.reconcileVolume)
 	c.snapshots = c.newQueue("volume-snapshot", mostlyWaits(c.reconcileSnapshots))
-	c.mirrors = c.newQueue("volume-mirror", mostlyWaits(c.reconcileMirror), controller.Resync(mirrorCheck, c.listStaleMirrors))
+	c.mirrors = c.newQueue("volume-mirror", mostlyWaits(c.reconcileMirror),
+		controller.Resync(mirrorCheck, c.listStaleMirrors))
 	c.placement = c.newJob("volume-placement", c.enqueueMirrors)
 	c.departures = c.newJob("volume-departure", c.removeDeparted)
 	return c

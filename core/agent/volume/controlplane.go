@@ -52,7 +52,10 @@ type Snapshots interface {
 
 // Chunks stores the blocks of snapshots. *chunk.Store implements it.
 type Chunks interface {
-	Upload(ctx context.Context, id, parent string, k chunk.Key, progress func(percent int) error, open func(changedOnly bool) (chunk.Source, error)) error
+	Upload(
+		ctx context.Context, id, parent string, k chunk.Key,
+		progress func(percent int) error, open func(changedOnly bool) (chunk.Source, error),
+	) error
 }
 
 // Keys opens the keys of encrypted volumes. *volumekey.Service implements it.

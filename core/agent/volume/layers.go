@@ -34,10 +34,11 @@ import (
 //
 // Invariants:
 //
-//  1. A guest writes only to the top layer. The layers below are frozen: only a merge or a fill writes to them, and neither
-//     changes what the volume reads.
-//  2. The files that exist define the stack. The record only bounds it: layers below Bottom are left over from a fill and
-//     are ignored, and if the newest file is older than Top, the volume is reported as lost instead of going back in time.
+//  1. A guest writes only to the top layer. The layers below are frozen: only a merge or a fill writes to them, and
+//     neither changes what the volume reads.
+//  2. The files that exist define the stack. The record only bounds it: layers below Bottom are left over from a fill
+//     and are ignored, and if the newest file is older than Top, the volume is reported as lost instead of going back
+//     in time.
 //  3. A layer gets its final name only when it is complete and durable.
 //  4. The stack that a VM has open may lack two kinds of files, and neither changes what the volume reads: an empty top
 //     layer that a freeze has just made, and a layer that has just been merged.
@@ -47,10 +48,10 @@ import (
 // The steps of a snapshot, each of which can be repeated after a crash:
 //
 //  1. The commit that creates the snapshot also numbers the next layer.
-//  2. Controller.freeze creates that layer, empty, and has the VM switch to it. That is the snapshot's instant. All volumes
-//     of a group that one VM has open switch in one call of the hypervisor.
-//  3. Store.storeSnapshot reads the frozen layers. If the layer that the previous snapshot began still exists, the layers
-//     from that one upwards hold all that was written since, and only their blocks are read.
+//  2. Controller.freeze creates that layer, empty, and has the VM switch to it. That is the snapshot's instant. All
+//     volumes of a group that one VM has open switch in one call of the hypervisor.
+//  3. Store.storeSnapshot reads the frozen layers. If the layer that the previous snapshot began still exists, the
+//     layers from that one upwards hold all that was written since, and only their blocks are read.
 //  4. Store.mergeStep copies frozen layers that no pending snapshot needs into the lowest layer, and removes them.
 //
 // It would be simpler to keep one file for a volume and to copy it for a snapshot. But the guest would have to be
@@ -162,7 +163,8 @@ func (st *Store) backingOf(ctx context.Context, v *records.Volume) (*hypervisor.
 
 // disk returns the disk that is left without the top skip layers.
 func (s *stack) disk(skip int) *hypervisor.Disk {
-	d := &hypervisor.Disk{Serial: vm.DiskSerial(s.ID), Path: s.paths[skip], Layers: s.paths[skip+1:], Format: hypervisor.QCOW2, Backing: s.backing, Key: s.key,
+	d := &hypervisor.Disk{Serial: vm.DiskSerial(s.ID), Path: s.paths[skip], Layers: s.paths[skip+1:],
+		Format: hypervisor.QCOW2, Backing: s.backing, Key: s.key,
 		Through: s.through}
 	if s.MultiAttach {
 		d.Format, d.Shareable = hypervisor.Raw, true

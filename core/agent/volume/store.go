@@ -145,7 +145,8 @@ func (st *Store) resize(ctx context.Context, s *stack) error {
 	for _, instance := range s.Instances() {
 		open, err := openFiles(ctx, st.cfg.Hypervisor, instance, s.ID)
 		if len(open) > 0 {
-			used, err = true, errors.Join(st.cfg.Hypervisor.ResizeDisk(ctx, instance, d.Serial, size), st.cfg.Hypervisor.LimitDisk(ctx, instance, d.Serial, d.Limits))
+			used, err = true, errors.Join(st.cfg.Hypervisor.ResizeDisk(ctx, instance, d.Serial, size),
+				st.cfg.Hypervisor.LimitDisk(ctx, instance, d.Serial, d.Limits))
 		}
 		if err != nil {
 			return err

@@ -29,7 +29,8 @@ func (st *Store) StartExports() error {
 	ctx := st.life
 	path := st.cfg.Dir.ExportSocket()
 	if len(path+hostfs.Partial) > maxSocketPath {
-		st.log.Warn("the path of the instance directory is too long for a socket; a volume from a snapshot cannot be used before it is filled", "socket", path)
+		st.log.Warn("the path of the instance directory is too long for a socket; "+
+			"a volume from a snapshot cannot be used before it is filled", "socket", path)
 		return nil
 	}
 	if err := hostfs.Remove(path + hostfs.Partial); err != nil {
@@ -39,7 +40,8 @@ func (st *Store) StartExports() error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(st.cfg.Hypervisor.Share(ctx, path+hostfs.Partial), os.Rename(path+hostfs.Partial, path)); err != nil {
+	if err := errors.Join(st.cfg.Hypervisor.Share(ctx, path+hostfs.Partial),
+		os.Rename(path+hostfs.Partial, path)); err != nil {
 		return errors.Join(err, l.Close())
 	}
 	st.socket = path
@@ -179,7 +181,8 @@ func (l *layer) change(ctx context.Context, f func(*volumemirror.Set) error) err
 		l.set.CompareAndSwap(nil, set)
 	}
 	err := f(l.set.Load())
-	left := errors.Is(err, ErrElsewhere) || errors.Is(err, volumemirror.ErrClosed) // the emulator of a guest that has moved flushes when it ends
+	// the emulator of a guest that has migrated flushes when it ends
+	left := errors.Is(err, ErrElsewhere) || errors.Is(err, volumemirror.ErrClosed)
 	if err != nil && ctx.Err() == nil && !left {
 		l.store.log.Warn("a mirrored volume cannot be written", "volume", l.volume.ID, "err", err)
 	}

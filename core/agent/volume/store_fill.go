@@ -59,7 +59,8 @@ func (st *Store) copyMissingBlocks(ctx context.Context, v *records.Volume) error
 	if err != nil {
 		return err
 	}
-	return st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), v, s.numbers[0], s.Bottom) // known before the lock is released
+	// known before the lock is released
+	return st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), v, s.numbers[0], s.Bottom)
 }
 
 // pull lets the VM fill a volume, and freezes the layer that has it all: nothing else makes qemu sync it.
@@ -105,5 +106,6 @@ func (st *Store) reportPulled(ctx context.Context, s *stack) (filled bool, err e
 	if bottom < 0 { // the export
 		return false, nil
 	}
-	return true, st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), s.Volume, s.numbers[0], s.numbers[bottom])
+	return true, st.cfg.Compute.Hosting.VolumeFilled(context.WithoutCancel(ctx), s.Volume, s.numbers[0],
+		s.numbers[bottom])
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/volumemirror"
 )
 
-// Every change of a mirrored volume's files goes through its volumemirror.Set. VMs and tools open the files as exports of
-// the agent. qemu's own mirror job would not do: if its target fails, it acknowledges the write and goes on alone.
+// Every change of a mirrored volume's files goes through its volumemirror.Set. VMs and tools open the files as exports
+// of the agent. qemu's own mirror job would not do: if its target fails, it acknowledges the write and goes on alone.
 
 // MethodMirror is the call by which the host of a volume sends the volume to the mirror host. See [Store.ServeMirror].
 const MethodMirror peer.Method = 10
@@ -46,7 +46,8 @@ func (st *Store) mirrorOf(ctx context.Context, v *records.Volume) (*volumemirror
 	if set := st.openSet(v.ID); set != nil {
 		return set, nil
 	}
-	if _, err := st.reporter.own(ctx, v.Account, v.ID); err != nil { // so that a late call does not end the connection of its host
+	// so that a late call does not end the connection of its host
+	if _, err := st.reporter.own(ctx, v.Account, v.ID); err != nil {
 		return nil, err
 	}
 	release, err := st.roles.Acquire(ctx, nil, v.ID)
@@ -72,11 +73,12 @@ func (st *Store) newSet(v *records.Volume) *volumemirror.Set {
 		if err != nil {
 			return err
 		}
-		if err := st.check(now); err != nil { // the copy is all that is left
+		if err := st.check(now); err != nil { // the mirror is all that is left
 			return err
 		}
 		if now.Protected() {
-			st.log.Warn("a volume goes on without its mirror until that is in sync again", "volume", v.ID, "mirror", now.MirrorHost)
+			st.log.Warn("a volume goes on without its mirror until that is in sync again", "volume", v.ID,
+				"mirror", now.MirrorHost)
 		}
 		return st.cfg.Compute.Hosting.MarkMirrorStale(ctx, now)
 	})
@@ -95,7 +97,8 @@ func (st *Store) closeMirror(id string) {
 
 // callMirrorHost connects to [Store.ServeMirror] on the mirror host of a volume.
 func (st *Store) callMirrorHost(ctx context.Context, v *records.Volume) (*peer.Conn, error) {
-	return st.cfg.Call(ctx, v.MirrorHost, MethodMirror, peer.Message{}.Bytes([]byte(v.Account)).Bytes([]byte(v.ID)).Uint(uint64(v.PlacementEpoch)))
+	return st.cfg.Call(ctx, v.MirrorHost, MethodMirror,
+		peer.Message{}.Bytes([]byte(v.Account)).Bytes([]byte(v.ID)).Uint(uint64(v.PlacementEpoch)))
 }
 
 func (st *Store) syncMirror(ctx context.Context, v *records.Volume) error {
@@ -137,7 +140,8 @@ func (st *Store) ServeMirror(ctx context.Context, cancel func(), c *peer.Conn, r
 	}
 	var fetch sync.WaitGroup
 	defer fetch.Wait()
-	if _, err := st.expectedMirror(ctx, c.NodeID(), account, id, epoch); err != nil { // so that a late call ends no other
+	// so that a late call ends no other
+	if _, err := st.expectedMirror(ctx, c.NodeID(), account, id, epoch); err != nil {
 		return err
 	}
 	release, err := st.roles.Acquire(ctx, cancel, id)

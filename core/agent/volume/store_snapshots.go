@@ -62,7 +62,8 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) 
 			b.Disk, err = s.openFrozen(ctx, d)
 		}
 		if err == nil && s.Instance != "" {
-			b.List = throttle(ctx, b.List, func() (int64, error) { return st.cfg.Hypervisor.DiskRequests(ctx, s.Instance) })
+			requests := func() (int64, error) { return st.cfg.Hypervisor.DiskRequests(ctx, s.Instance) }
+			b.List = throttle(ctx, b.List, requests)
 		}
 		return b, err
 	})

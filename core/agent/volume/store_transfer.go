@@ -31,7 +31,9 @@ func (st *Store) send(ctx context.Context, v *records.Volume, sent []string, inS
 }
 
 func (st *Store) sendFinal(ctx context.Context, v *records.Volume, sent []string) error {
-	return st.send(ctx, v, sent, func(ctx context.Context) error { return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v) })
+	return st.send(ctx, v, sent, func(ctx context.Context) error {
+		return st.cfg.Compute.Hosting.MarkMirrorInSync(ctx, v)
+	})
 }
 
 func (st *Store) sendDetached(ctx context.Context, v *records.Volume) error {

@@ -19,7 +19,9 @@ const (
 
 // throttle returns the blocks, with pauses between them while a guest is busy. requests counts its reads and writes;
 // after an error the guest counts as idle.
-func throttle(ctx context.Context, blocks iter.Seq2[int64, bool], requests func() (int64, error)) iter.Seq2[int64, bool] {
+func throttle(
+	ctx context.Context, blocks iter.Seq2[int64, bool], requests func() (int64, error),
+) iter.Seq2[int64, bool] {
 	return func(yield func(int64, bool) bool) {
 		before, err := requests()
 		counted, resumed := time.Now(), time.Now()

@@ -19,7 +19,8 @@ func TestUploadGivesWayOnlyToABusyGuest(t *testing.T) {
 	}{"idle": {20, nil, 10}, "busy": {1000, nil, 50}, "off": {1000, io.EOF, 10}} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			for range throttle(t.Context(), blocks, func() (int64, error) { return int64(time.Since(began).Seconds() * c.perSecond), c.err }) {
+			for range throttle(t.Context(), blocks,
+				func() (int64, error) { return int64(time.Since(began).Seconds() * c.perSecond), c.err }) {
 				time.Sleep(100 * time.Millisecond)
 			}
 			if took := time.Since(began); took.Round(time.Second) != c.seconds*time.Second {

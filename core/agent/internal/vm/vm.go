@@ -23,8 +23,10 @@ import (
 // NewSpec returns the VM of an instance, without its files and interfaces.
 func NewSpec(i *records.Instance) *hypervisor.Spec {
 	return &hypervisor.Spec{
-		Name: i.ID, UUID: hypervisor.UUIDFor("ec2", i.ID), VCPUs: i.VCPUs, Memory: int64(i.MemoryMiB) << 20, AllPorts: i.HasAllPorts(),
-		Identity: hypervisor.Identity{Manufacturer: "Amazon EC2", Product: i.Type, Asset: i.ID}, Display: i.Architecture == "x86_64",
+		Name: i.ID, UUID: hypervisor.UUIDFor("ec2", i.ID), VCPUs: i.VCPUs, Memory: int64(i.MemoryMiB) << 20,
+		AllPorts: i.HasAllPorts(),
+		Identity: hypervisor.Identity{Manufacturer: "Amazon EC2", Product: i.Type, Asset: i.ID},
+		Display:  i.Architecture == "x86_64",
 	}
 }
 
