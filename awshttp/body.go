@@ -13,10 +13,10 @@ import (
 // maxBody is the maximum size of a request body in bytes, as at AWS.
 const maxBody = 1 << 20
 
-// errBusy means that requests of unauthenticated senders use too much memory.
+// errBusy means that requests of unauthenticated callers use too much memory.
 var errBusy = errors.New("awshttp: too many requests are being read")
 
-// bodyTimeout limits the time for receiving a body, because the sender cannot be authenticated before its end.
+// bodyTimeout limits the time for receiving a body, because the caller cannot be authenticated before its end.
 const bodyTimeout = time.Minute
 
 // readBody reads the body of a request in the Query or JSON protocol. tooLarge says that the body is larger than

@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// Event describes a request that has been answered.
+// Event describes a request whose response has been sent.
 type Event struct {
 	Service string // signing name, such as "s3"; "json" for a service of the JSON protocol that this server lacks
 	// Operation is AWS's name of the operation, such as "PutObject", or "Unknown" if there is no such operation. Services
@@ -32,7 +32,7 @@ type Event struct {
 	Err       error // the cause of a server error, or of a connection that the client closed during the response
 
 	// The rest is for the audit. Input and Output may contain secrets.
-	Principal *iam.Principal // the sender; nil or zero if it is not known
+	Principal *iam.Principal // the caller; nil or zero if it is not known
 	Message   string         // of the error
 	Resource  string         // ARN of what the request was about, if the front end knows it
 	Input     string         // the parameters, as a form or a JSON object

@@ -22,9 +22,9 @@ const maxText = 1024
 // Recorder is the awshttp.Observer that records the calls of all front ends.
 type Recorder struct {
 	Region     string
-	Account    string     // gets the calls of unknown senders
-	Management *audit.Log // calls of known senders that are not about objects
-	Data       *audit.Log // all others, so that they cannot push those out; nil drops them
+	Account    string     // gets the calls of unknown callers
+	Management *audit.Log // calls of known callers that are not about objects
+	Data       *audit.Log // all other calls, so that they cannot displace management events; nil drops them
 	Failed     func(error)
 
 	translators sync.Pool

@@ -47,7 +47,7 @@ func TestResponse(t *testing.T) {
 	}
 }
 
-func TestResponseOwesNothingToTheOneBefore(t *testing.T) {
+func TestResponseDoesNotDependOnThePreviousResponse(t *testing.T) {
 	var reused translator
 	for _, name := range []string{"first", "other"} {
 		r := new(audit.Record)

@@ -102,7 +102,7 @@ func exceptionOf(err error) error {
 
 func (s *service) arn(id string) string { return "arn:aws:ec2:" + s.region + "::snapshot/" + id }
 
-// authorize returns an error unless id is the id of a snapshot on which the sender may perform the action.
+// authorize returns an error unless id is the id of a snapshot on which the caller may perform the action.
 func (s *service) authorize(ctx context.Context, r *awsjson.Request, id string) error {
 	if ids.Check(ids.Snapshot, id) != nil {
 		return exception(validation, "INVALID_SNAPSHOT_ID", "The snapshot ID '%.64s' is not valid.", id)

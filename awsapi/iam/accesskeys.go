@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// createAccessKeyRequest has two parameters more than AWS's, by which the operator brings keys that clients have already.
+// createAccessKeyRequest has two parameters more than AWS's, by which the operator imports keys that clients already
+// use.
 type createAccessKeyRequest struct {
 	model.CreateAccessKeyRequest
 	id, secret *string

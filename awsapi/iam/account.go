@@ -84,7 +84,8 @@ func (s *server) getAccountAuthorizationDetails(ctx context.Context, c *call, in
 	return out, nil
 }
 
-// addDetail adds an entity to out. An error of core only means that it was deleted just now; then it has nothing.
+// addDetail adds an entity to out. An error of core only means that the entity was deleted just now; its details are
+// then empty.
 func (s *server) addDetail(ctx context.Context, c *call, out *model.GetAccountAuthorizationDetailsResponse, e iam.Entity, profiles []iam.InstanceProfile) {
 	policies, _ := s.iam.ListPolicies(ctx, e.Holder())
 	arns, _ := s.iam.AttachedPolicies(ctx, e.Holder())

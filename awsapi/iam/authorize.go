@@ -34,7 +34,8 @@ func kindOfARN(arn string) iam.Kind {
 	return 0
 }
 
-// admit returns an error if the sender may not perform the action. Only if it may, it learns that the entity is missing.
+// admit returns an error if the caller may not perform the action. Only a caller who has the permission learns that the
+// entity is missing.
 func (on resource) admit(ctx context.Context, c *call) (err error) {
 	if c.after, err = base64.RawURLEncoding.DecodeString(c.form.Get("Marker")); err != nil {
 		return invalid("Invalid Marker.")
@@ -75,8 +76,8 @@ func (c *call) creates() bool {
 	return c.Action == "Create"+c.on.Kind.Title() || c.Action == "Upload"+c.on.Kind.Title()
 }
 
-// resolve sets the entity of a call and the ARN that policies see. That has the path and the spelling of the entity, whatever
-// the request has. The error says that there is no such entity.
+// resolve sets the entity of a call and the ARN that policies see. The ARN has the stored path and spelling of the
+// entity, whatever the request has. The error says that there is no such entity.
 func (on resource) resolve(ctx context.Context, c *call) (err error) {
 	k := on.kind()
 	name, arn := c.form.Get(k.Title()+"Name"), cmp.Or(c.form.Get(k.Title()+"Arn"), c.form.Get("PolicySourceArn"))
@@ -142,7 +143,7 @@ func (c *call) may(ctx context.Context, action, arn string) error {
 	return c.iam.Authorize(ctx, r)
 }
 
-// rename changes the name or the path of the entity. The sender needs the permission for the new ARN too.
+// rename changes the name or the path of the entity. The caller needs the permission for the new ARN too.
 func (c *call) rename(ctx context.Context, name, path *string) error {
 	if err := c.may(ctx, c.Action, c.on.Kind.ARN(c.Account(), *cmp.Or(path, &c.entity.Path), *cmp.Or(name, &c.on.Name))); err != nil {
 		return err

@@ -78,7 +78,7 @@ func none[In any](list emptyList) func(context.Context, *call, *In) (*emptyList,
 	return func(context.Context, *call, *In) (*emptyList, error) { return &list, nil }
 }
 
-// absent returns a handler for an action on a thing of which this server has none.
+// absent returns a handler for an action on a type of resource that this server does not have.
 func absent[In any](thing string) func(context.Context, *call, *In) (*done, error) {
 	return func(context.Context, *call, *In) (*done, error) {
 		return nil, errs.New(errs.NotFound, iam.NoSuchEntity, "The %s cannot be found: this server has none.", thing)

@@ -123,5 +123,5 @@ func encodeBoundary(arn string) *model.AttachedPermissionsBoundary {
 	if arn == "" {
 		return nil
 	}
-	return &model.AttachedPermissionsBoundary{PermissionsBoundaryType: new("Policy"), PermissionsBoundaryArn: &arn} // as AWS answers, not as its model says
+	return &model.AttachedPermissionsBoundary{PermissionsBoundaryType: new("Policy"), PermissionsBoundaryArn: &arn} // AWS responds so, although its model differs
 }

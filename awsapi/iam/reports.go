@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// Reports are not stored. They are made when they are fetched, so they are ready at once and never out of date.
+// Reports are not stored. They are generated when they are fetched, so they are ready at once and never out of date.
 
 // reportLifetime is how long a credential report can be fetched after it was asked for.
 const reportLifetime = 4 * time.Hour
@@ -134,7 +134,7 @@ func (s *server) getServiceLastAccessedDetails(ctx context.Context, c *call, in 
 		return nil, err
 	}
 	allowed := slices.DeleteFunc(slices.Collect(maps.Keys(serviceNames)), func(service string) bool {
-		grants, _ := s.iam.Grants(ctx, of.Holder(), service) // what was deleted just now has none
+		grants, _ := s.iam.Grants(ctx, of.Holder(), service) // an entity that was deleted just now has no users or roles
 		return grants == nil
 	})
 	out := &model.GetServiceLastAccessedDetailsResponse{JobStatus: new("COMPLETED"), JobType: new("SERVICE_LEVEL"), JobCreationDate: &created, JobCompletionDate: &c.Time}

@@ -46,7 +46,8 @@ func (s *server) updateRoleDescription(ctx context.Context, c *call, in *model.U
 	return &model.UpdateRoleDescriptionResponse{Role: encodeWholeRole(r)}, err
 }
 
-// createServiceLinkedRole answers as AWS does for a service that has no such role. No service here has one.
+// createServiceLinkedRole returns AWS's error for a service that has no service-linked role. No service here has such a
+// role.
 func (s *server) createServiceLinkedRole(_ context.Context, _ *call, in *model.CreateServiceLinkedRoleRequest) (*model.CreateServiceLinkedRoleResponse, error) {
 	return nil, invalidInput("Cannot find Service Linked Role template for %s: the services of this server need none.", *in.AWSServiceName)
 }

@@ -1,6 +1,6 @@
 // Package iam implements the actions of IAM. An action is a typed function in the file of its resource and a row in
-// actions.go. The function is called only if the parameters conform to the API model and the sender's policies allow the
-// action. Requests see and change only the account of their sender; core/iam carries them out.
+// actions.go. The function is called only if the parameters conform to the API model and the caller's policies allow the
+// action. Requests see and change only the account of their caller; core/iam carries them out.
 package iam
 
 import (
@@ -57,7 +57,7 @@ func handle[In, Out any, PIn query.Decodes[In], POut queryxml.Encodes[Out]](h fu
 	return queryserver.Handler[*call, In, Out, PIn, POut](on.admit, h)
 }
 
-// done is the type of the result of actions that have none. They return nil.
+// done is the result type of actions that have no result. Their handlers return nil.
 type done struct{ queryserver.Result }
 
 func invalid(format string, args ...any) error {

@@ -100,7 +100,7 @@ func encodeSimulated(action, arn string, r iam.Simulated) model.EvaluationResult
 }
 
 func encodeStatement(m policy.Match) model.Statement {
-	source := "IAM Policy" // as AWS answers, not as its model says
+	source := "IAM Policy" // AWS responds so, although its model differs
 	if m.Type == policy.ResourceBased {
 		source = "Resource Policy"
 	}

@@ -22,7 +22,7 @@ func (s *service) deleteAlias(ctx context.Context, r *awsjson.Request, in *model
 	return awsjson.None{}, s.moveAlias(ctx, r, in.AliasName, true, "")
 }
 
-// moveAlias gives an alias to the key target, or to none. The sender needs permission for the alias, for the key that has it if
+// moveAlias gives an alias to the key target, or to none. The caller needs permission for the alias, for the key that has it if
 // it exists, and for the target.
 func (s *service) moveAlias(ctx context.Context, r *awsjson.Request, name string, exists bool, target string) error {
 	if err := kms.CheckAlias(name); err != nil {

@@ -39,7 +39,7 @@ func aliasIn(name string) string {
 	return ""
 }
 
-// key returns the key with a name if the sender may use it. The action of u is by default that of the request.
+// key returns the key with a name if the caller may use it. The action of u is by default that of the request.
 func (s *service) key(ctx context.Context, r *awsjson.Request, name string, u kms.Use) (kms.Key, error) {
 	k, err := s.find(ctx, r, name)
 	if err != nil {
@@ -60,7 +60,7 @@ func (s *service) find(ctx context.Context, r *awsjson.Request, name string) (km
 	return k, err
 }
 
-// authorize returns an error unless the sender may use a key. name is what the request calls the key.
+// authorize returns an error unless the caller may use a key. name is what the request calls the key.
 func authorize(ctx context.Context, r *awsjson.Request, k kms.Key, name string, u kms.Use) error {
 	u.Principal, u.Action = &r.Who, cmp.Or(u.Action, r.Action)
 	foreign := k.Account != r.Who.AccountID
@@ -78,7 +78,7 @@ func authorize(ctx context.Context, r *awsjson.Request, k kms.Key, name string, 
 	return err
 }
 
-// hidden returns the error for a key of another account that does not exist or that the sender may not use.
+// hidden returns the error for a key of another account that does not exist or that the caller may not use.
 func hidden(r *awsjson.Request, cause error) error {
 	e := errs.New(errs.Denied, awsjson.AccessDenied, "User: %s is not authorized to perform: %s on this resource because the resource does "+
 		"not exist in this Region, no resource-based policies allow access, or a resource-based policy explicitly denies access", r.Who.ARN, r.Action)
@@ -86,7 +86,7 @@ func hidden(r *awsjson.Request, cause error) error {
 	return e
 }
 
-// change calls fn with the key of a name if the sender may perform the action of the request on it.
+// change calls fn with the key of a name if the caller may perform the action of the request on it.
 func (s *service) change(ctx context.Context, r *awsjson.Request, name string, f facts, fn func(kms.Key) error) (awsjson.None, error) {
 	k, err := s.key(ctx, r, name, kms.Use{Facts: f})
 	if err == nil {

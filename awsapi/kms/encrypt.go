@@ -23,7 +23,7 @@ func checkAlgorithms(names ...string) error {
 	return nil
 }
 
-// seal encrypts data with the key of a name, if the sender may.
+// seal encrypts data with the key of a name, if the caller may.
 func (s *service) seal(ctx context.Context, r *awsjson.Request, name string, plain []byte, u kms.Use) (kms.Key, []byte, error) {
 	k, err := s.key(ctx, r, name, u)
 	if err != nil {
@@ -33,7 +33,7 @@ func (s *service) seal(ctx context.Context, r *awsjson.Request, name string, pla
 	return k, blob, err
 }
 
-// open decrypts a ciphertext, if the sender may. If name is not empty, it must be one of the ciphertext's key.
+// open decrypts a ciphertext if the caller has the permission. If name is not empty, it must name the ciphertext's key.
 func (s *service) open(ctx context.Context, r *awsjson.Request, name string, blob []byte, u kms.Use) (kms.Key, []byte, error) {
 	k, err := s.keys.KeyOf(ctx, blob)
 	switch {

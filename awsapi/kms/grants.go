@@ -18,7 +18,7 @@ import (
 // maxConstraint is the length of a key or a value in the constraints of a grant.
 const maxConstraint = 384
 
-// grantUse returns what the sender needs permission for to create a grant.
+// grantUse returns what the caller needs permission for to create a grant.
 func grantUse(in *model.CreateGrantRequest, issuer string) (kms.Use, error) {
 	constraints := awsjson.Value(in.Constraints)
 	g := &kms.Grant{
@@ -166,8 +166,8 @@ func (s *service) retireGrant(ctx context.Context, r *awsjson.Request, in *model
 	return none, s.keys.DeleteGrant(ctx, k, g.ID)
 }
 
-// mayRetire returns an error unless the sender may retire a grant. The grant decides that, not the key policy. An account that
-// it names passes the permission on by its policies.
+// mayRetire returns an error unless the caller may retire a grant. The grant decides that, not the key policy. An
+// account that the grant names can delegate the permission by its policies.
 func mayRetire(ctx context.Context, r *awsjson.Request, k kms.Key, g kms.Grant) error {
 	may := []kms.Grantee{g.Retiring, kms.AccountGrantee(g.Issuer)}
 	if slices.Contains(g.Operations, "RetireGrant") {

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 )
 
-// What all keys of this server are.
+// The spec, the usage and the origin of every key of this server.
 const (
 	symmetric = "SYMMETRIC_DEFAULT"
 	usage     = "ENCRYPT_DECRYPT"

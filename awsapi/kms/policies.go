@@ -55,7 +55,7 @@ func bypassFacts(bypass bool) facts {
 	return facts{"kms:bypasspolicylockoutsafetycheck": {strconv.FormatBool(bypass)}}
 }
 
-// newPolicy validates a key policy. Unless bypass is set, the policy must allow the sender a later request that replaces it.
+// newPolicy validates a key policy. Unless bypass is set, the policy must allow the caller a later request that replaces it.
 func (s *service) newPolicy(ctx context.Context, r *awsjson.Request, text string, later iam.Request, bypass bool) (kms.Policy, error) {
 	p, err := kms.NewPolicy(ctx, s.iam, text)
 	later.Principal = r.Who

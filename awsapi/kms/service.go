@@ -1,5 +1,6 @@
-// Package kms has the actions of AWS KMS for symmetric keys. It converts their input and output, and asks for permission
-// before it calls package kms. A key that another account may not use looks to that account like one that does not exist.
+// Package kms has the actions of AWS KMS for symmetric keys. It converts their input and output, and asks for
+// permission before it calls core/kms. To an account that may not use a key of another account, the key does not seem
+// to exist.
 package kms
 
 import (

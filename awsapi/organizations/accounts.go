@@ -1,5 +1,6 @@
-// Package organizations has the actions of AWS Organizations that make, list and close accounts. All accounts of a server are one
-// organization. Its management account is that of the server's root; no other account learns anything here about a third one.
+// Package organizations has the actions of AWS Organizations that create, list and close accounts. All accounts of a
+// server form one organization, whose management account is the account of the server's root. Other accounts learn
+// nothing about each other here.
 package organizations
 
 import (
@@ -42,7 +43,7 @@ func New(c awshttp.Config) (awshttp.Service, error) {
 	}})
 }
 
-// authorize returns an error unless the sender belongs to the management account and its policies allow the action.
+// authorize returns an error unless the caller belongs to the management account and its policies allow the action.
 func (s *service) authorize(ctx context.Context, r *awsjson.Request, resource string) error {
 	if r.Who.AccountID != s.management {
 		return errs.New(errs.Denied, awsjson.AccessDenied, "You don't have permissions to access this resource.")
@@ -69,7 +70,8 @@ func (s *service) describeOrganization(ctx context.Context, r *awsjson.Request, 
 	}}, r.Authorize(ctx, iam.Request{})
 }
 
-// A request to create an account ends before it is answered, so it need not be stored: its id says how it ended.
+// A request to create an account is complete before its response is sent, so the request need not be stored: its id
+// encodes the outcome.
 const (
 	requestPrefix = "car-" // then the id of the account
 	emailExists   = requestPrefix + "emailalreadyexists"
@@ -123,7 +125,7 @@ func (s *service) status(ctx context.Context, id string) (*model.CreateAccountRe
 	}}, nil
 }
 
-// account returns an account if the sender may perform the action on it.
+// account returns an account if the caller may perform the action on it.
 func (s *service) account(ctx context.Context, r *awsjson.Request, id string) (iam.Account, error) {
 	if err := s.authorize(ctx, r, s.accountARN(id)); err != nil {
 		return iam.Account{}, err

@@ -47,7 +47,7 @@ func (s *service) arn(r *awsjson.Request, id string) string {
 	return "arn:aws:rbin:" + s.region + ":" + r.Who.AccountID + ":rule/" + id
 }
 
-// find returns the rule in the path of a request, if the sender may perform the action on it with the given tags.
+// find returns the rule in the path of a request, if the caller may perform the action on it with the given tags.
 func (s *service) find(ctx context.Context, r *awsjson.Request, given ...tags.Tag) (*records.Rule, error) {
 	id := r.Part(1)
 	if r.Part(0) == "tags" {

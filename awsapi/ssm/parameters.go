@@ -35,7 +35,7 @@ func (s *service) arn(name string) string {
 	return "arn:aws:ssm:" + s.region + "::parameter/" + strings.TrimPrefix(name, "/")
 }
 
-// parameters returns all parameters, if the sender may ask for the given names.
+// parameters returns all parameters, if the caller may ask for the given names.
 func (s *service) parameters(ctx context.Context, r *awsjson.Request, names ...string) (map[string]*model.Parameter, error) {
 	for _, name := range names {
 		if err := r.Authorize(ctx, iam.Request{Resource: s.arn(name)}); err != nil {

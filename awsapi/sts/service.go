@@ -52,7 +52,7 @@ func (s *server) getCallerIdentity(_ context.Context, c *call, _ *model.GetCalle
 	return &model.GetCallerIdentityResponse{Arn: &c.Who.ARN, UserId: &c.Who.UserID, Account: &c.Who.AccountID}, nil
 }
 
-// authorize returns an error if the policies of the sender do not allow an action that has no resource.
+// authorize returns an error if the policies of the caller do not allow an action that has no resource.
 func (s *server) authorize(ctx context.Context, c *call) error {
 	return s.iam.Authorize(ctx, iam.Request{Principal: c.Who, Action: "sts:" + c.Action, Resource: "*", Context: c.ConditionKeys(s.region)})
 }
@@ -62,7 +62,7 @@ func (s *server) getAccessKeyInfo(ctx context.Context, _ *call, in *model.GetAcc
 	return &model.GetAccessKeyInfoResponse{Account: &account}, err
 }
 
-// decodeAuthorizationMessage opens a message about a principal of the sender's account.
+// decodeAuthorizationMessage opens a message about a principal of the caller's account.
 func (s *server) decodeAuthorizationMessage(_ context.Context, c *call, in *model.DecodeAuthorizationMessageRequest) (*model.DecodeAuthorizationMessageResponse, error) {
 	text, err := s.iam.OpenMessage(*in.EncodedMessage)
 	if err != nil {

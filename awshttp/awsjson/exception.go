@@ -36,7 +36,7 @@ func (x *exception) write(fctx *fasthttp.RequestCtx) []byte {
 	return body
 }
 
-// exceptionOf returns the response for an error. In this protocol all faults of the sender have the status 400.
+// exceptionOf returns the response for an error. In this protocol all faults of the caller have the status 400.
 func exceptionOf(err error) *exception {
 	if x, ok := errors.AsType[*exception](err); ok {
 		return x

@@ -47,7 +47,7 @@ func (r *Request) Conditions() map[string][]string {
 	return c
 }
 
-// Authorize returns AccessDeniedException unless the sender may do what q asks. The action of q is by default that of the
+// Authorize returns AccessDeniedException unless the caller may do what q asks. The action of q is by default that of the
 // request, and its resource "*".
 func (r *Request) Authorize(ctx context.Context, q iam.Request) error {
 	q.Principal, q.Action, q.Resource = r.Who, cmp.Or(q.Action, r.Action), cmp.Or(q.Resource, "*")

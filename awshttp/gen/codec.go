@@ -87,7 +87,7 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 			fmt.Fprintf(b, "%s = d.Enum(n.Lower(%q), %q, is%s)\n", field, q, q, m.Shape)
 		case len(t.Enum) > 0 && !openEnums[m.Shape]:
 			fmt.Fprintf(b, "%s = d.Enum(n, %q, is%s)\n", field, q, m.Shape)
-		case t.Max != nil && t.Min != nil && !judged[name+"."+m.name]:
+		case t.Max != nil && t.Min != nil && !checkedByHandler[name+"."+m.name]:
 			fmt.Fprintf(b, "%s = d.Sized(n, %q, %d, %d)\n", field, q, int(*t.Min), int(*t.Max))
 		default:
 			fmt.Fprintf(b, "%s = d.String(n, %q)\n", field, q)
@@ -110,7 +110,7 @@ func (g *generator) decodeMember(b *strings.Builder, name string, m *member) {
 		method := map[string]string{"boolean": "Bool", "long": "Long", "double": "Float", "float": "Float", "timestamp": "Time", "blob": "Blob"}[t.Type]
 		fmt.Fprintf(b, "%s = d.%s(n, %q)\n", field, method, q)
 	}
-	if g.isEC2() && g.Shapes[name].requires(m.name) && !judged[name+"."+m.name] {
+	if g.isEC2() && g.Shapes[name].requires(m.name) && !checkedByHandler[name+"."+m.name] {
 		there := field + " != nil"
 		if t.Type == "string" {
 			there += " && *" + field + ` != ""`

@@ -17,9 +17,9 @@ var openEnums = map[string]bool{
 	"AccountAttributeName": true,
 }
 
-// judged are members for which handlers return other errors than MissingParameter or InvalidParameterValue if they are
+// checkedByHandler are members for which handlers return other errors than MissingParameter or InvalidParameterValue if they are
 // missing or have an invalid length.
-var judged = map[string]bool{
+var checkedByHandler = map[string]bool{
 	"RebootInstancesRequest.InstanceIds": true, "StartInstancesRequest.InstanceIds": true, "StopInstancesRequest.InstanceIds": true,
 	"TerminateInstancesRequest.InstanceIds": true, "MonitorInstancesRequest.InstanceIds": true, "UnmonitorInstancesRequest.InstanceIds": true,
 	"RegisterImageRequest.Name": true,

@@ -3,9 +3,9 @@
 //
 //	go run ./awshttp/gen -service iam [-update] awsapi/iam/model
 //
-// The folder has actions.txt, unsupported.txt and SERVICE.json, which is the model of botocore (Apache-2.0) without the
-// documentation. -update downloads the newest model and prints what has changed; see docs/ec2-add-an-action.md.
-// A JSON service may also have constraints.txt, which replaces the model's constraints of members.
+// The directory has actions.txt, unsupported.txt and SERVICE.json, which is the model of botocore (Apache-2.0) without
+// the documentation. -update downloads the newest model and prints what has changed; see docs/ec2-add-an-action.md. A
+// JSON service may also have constraints.txt, which replaces the model's constraints of members.
 package main
 
 import (
@@ -37,7 +37,7 @@ func main() {
 	}
 }
 
-// run generates the files in the folder here.
+// run generates the files in the directory here.
 func run(service, here string, newest bool) error {
 	built, err := readLines(filepath.Join(here, "actions.txt"))
 	if err != nil {

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// question matches the names of actions that only read.
-var question = regexp.MustCompile(`^(Describe|Get|List|Search)`)
+// readOnlyAction matches the names of actions that only read.
+var readOnlyAction = regexp.MustCompile(`^(Describe|Get|List|Search)`)
 
 // plainValue matches the values of enumerations that the text format for model.QuestionOf can contain.
 var plainValue = regexp.MustCompile(`^[\w.:-]+$`)
@@ -20,7 +20,7 @@ func (g *generator) queries() string {
 	b.WriteString("// queryText is what the model says of a question that has no types of its own.\nfunc queryText(action string) string {\nswitch action {\n")
 	for _, a := range sortedKeys(g.Operations) {
 		op := g.Operations[a]
-		if !question.MatchString(a) || slices.Contains(g.built, a) {
+		if !readOnlyAction.MatchString(a) || slices.Contains(g.built, a) {
 			continue
 		}
 		var lists []string

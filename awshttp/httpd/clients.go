@@ -11,7 +11,7 @@ import (
 )
 
 // Clients limits how many connections and how much memory each client address can use. The memory is what requests hold
-// before their senders are authenticated. All servers of a process share one Clients.
+// before their callers are authenticated. All servers of a process share one Clients.
 //
 // An address may use no more than it leaves free for all others. So a single address can use half of the total, and each
 // one less if there are more of them. This way a proxy or a gateway with many clients works normally, and no address can
@@ -27,7 +27,7 @@ func NewClients(conns int, memory int64, shared []netip.Prefix) *Clients {
 	return &Clients{conns: newShare(int64(conns)), memory: newShare(memory), shared: shared}
 }
 
-// DefaultMemory is the default for the total memory that requests may hold before their senders are authenticated.
+// DefaultMemory is the default for the total memory that requests may hold before their callers are authenticated.
 const DefaultMemory = 64 << 20
 
 // share is a resource with a total and the part that each address uses.
@@ -86,7 +86,7 @@ func (c *Clients) client(conn net.Conn) netip.Addr {
 	return a
 }
 
-// Hold reserves n more bytes of memory for a request whose sender is not authenticated yet. It returns false if that
+// Hold reserves n more bytes of memory for a request whose caller is not authenticated yet. It returns false if that
 // exceeds a limit. Release or the end of the request frees the memory. If within is not 0, the rest of the body must
 // arrive within that time.
 func Hold(ctx *fasthttp.RequestCtx, n int64, within time.Duration) bool {
@@ -108,7 +108,7 @@ func Hold(ctx *fasthttp.RequestCtx, n int64, within time.Duration) bool {
 	return true
 }
 
-// Release frees the memory that Hold has reserved and removes the time limit of the body. Call it once the sender is
+// Release frees the memory that Hold has reserved and removes the time limit of the body. Call it once the caller is
 // authenticated, or once the data is no longer in memory.
 func Release(ctx *fasthttp.RequestCtx) {
 	if c := connOf(ctx); c != nil {

@@ -31,17 +31,18 @@ func dialFrom(t *testing.T, s *server, from string) net.Conn {
 	return c
 }
 
-// status asks on a connection, which may have been refused by then.
+// status sends a request on a connection, which the server may have refused by then, and returns the status.
 func status(t *testing.T, c net.Conn, request string) int {
 	t.Helper()
 	fmt.Fprint(c, request)
-	resp, _ := answer(t, bufio.NewReader(c))
+	resp, _ := readResponse(t, bufio.NewReader(c))
 	return resp.StatusCode
 }
 
 const hello = "GET / HTTP/1.1\r\nHost: a\r\n\r\n"
 
-// One address takes half of the connections and is then refused; others go on, and when it leaves it may come back.
+// One address takes half of the connections and is then refused. Other addresses are still served, and the first
+// address may connect again after it has closed its connections.
 func TestOneAddressCannotTakeAllConnections(t *testing.T) {
 	s := start(t, httpd.Limits{MaxConns: 8}, nil)
 	var greedy []net.Conn
@@ -73,8 +74,8 @@ func TestOneAddressCannotTakeAllConnections(t *testing.T) {
 	}
 }
 
-// An address behind which there are many clients has no share, up to the total.
-func TestSharedAddress(t *testing.T) {
+// The address of a proxy with many clients is limited only by the total.
+func TestProxyAddressHasNoLimitOfItsOwn(t *testing.T) {
 	s := startWith(t, httpd.Config{Clients: httpd.NewClients(4, 0, []netip.Prefix{netip.MustParsePrefix("127.0.0.2/31")})}, nil)
 	for i := range 4 {
 		if got := status(t, dialFrom(t, s, "127.0.0.2"), hello); got != 200 {
@@ -86,8 +87,9 @@ func TestSharedAddress(t *testing.T) {
 	}
 }
 
-// What requests of unknown senders hold is divided in the same way, given back when they end, and has to come in time.
-func TestMemoryOfTheUnknown(t *testing.T) {
+// The memory of unauthenticated requests is divided among addresses like the connections, and freed when the requests
+// end. Their bodies must arrive in time.
+func TestMemoryOfUnauthenticatedRequestsIsLimited(t *testing.T) {
 	var holding atomic.Int32
 	s := startWith(t, httpd.Config{
 		Clients: httpd.NewClients(100, 1000, nil),
@@ -102,7 +104,7 @@ func TestMemoryOfTheUnknown(t *testing.T) {
 				return nil
 			}
 			holding.Add(1)
-			if ctx.IsPost() { // somebody known after all
+			if ctx.IsPost() { // the caller turns out to be authenticated
 				httpd.Release(ctx)
 			}
 			if _, err := io.ReadFull(httpd.BodyStream(ctx), make([]byte, 10_000)); err != nil {
@@ -144,7 +146,7 @@ func TestMemoryOfTheUnknown(t *testing.T) {
 			t.Fatal("memory is not given back")
 		}
 	}
-	for i := range 20 { // on one connection, each gives back what it held
+	for i := range 20 { // each request on the connection frees its memory
 		if got := status(t, c, wait("PUT /")+rest); got != 200 {
 			t.Fatalf("request %d: %d", i, got)
 		}

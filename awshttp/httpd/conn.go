@@ -182,5 +182,5 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
-// sever closes the connection at once.
-func (c *conn) sever() { _ = c.Conn.Close() }
+// abort closes the connection at once.
+func (c *conn) abort() { _ = c.Conn.Close() }

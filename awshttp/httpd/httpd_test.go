@@ -33,7 +33,8 @@ func TestMain(m *testing.M) {
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.(*workerPool).Start.func2"))
 }
 
-// server is one under test: GET answers "hello", PUT reads its body and answers its length, POST refuses without reading.
+// server is a server under test: GET responds with "hello", PUT reads the body and responds with its length, and POST
+// refuses without reading.
 type server struct {
 	*httpd.Server
 	addr    string
@@ -135,12 +136,12 @@ func dial(t *testing.T, s *server) net.Conn {
 	return c
 }
 
-// answer reads one answer and its body.
-func answer(t *testing.T, br *bufio.Reader) (*http.Response, string) {
+// readResponse reads one response and its body.
+func readResponse(t *testing.T, br *bufio.Reader) (*http.Response, string) {
 	t.Helper()
 	resp, err := http.ReadResponse(br, nil)
 	if err != nil {
-		t.Fatalf("reading the answer: %v", err)
+		t.Fatalf("reading the response: %v", err)
 	}
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {
@@ -149,7 +150,7 @@ func answer(t *testing.T, br *bufio.Reader) (*http.Response, string) {
 	return resp, string(body)
 }
 
-func TestFaultsAreAnswered(t *testing.T) {
+func TestMalformedRequestsGetAResponse(t *testing.T) {
 	s := start(t, httpd.Limits{MaxHeaderBytes: 8 << 10, HeaderTimeout: 300 * time.Millisecond}, nil)
 	for name, c := range map[string]struct {
 		send string
@@ -173,7 +174,7 @@ func TestFaultsAreAnswered(t *testing.T) {
 			if strings.HasPrefix(name, "end in") {
 				_ = c1.(*net.TCPConn).CloseWrite()
 			}
-			resp, body := answer(t, bufio.NewReader(c1))
+			resp, body := readResponse(t, bufio.NewReader(c1))
 			if want := fmt.Sprintf("fault %d", c.want); resp.StatusCode != 400 || body != want || !resp.Close {
 				t.Errorf("got %d %q close=%t, want 400 %q and a close", resp.StatusCode, body, resp.Close, want)
 			}
@@ -193,7 +194,7 @@ func TestHeaderDripIsCut(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 		}
 	}()
-	_, body := answer(t, bufio.NewReader(c))
+	_, body := readResponse(t, bufio.NewReader(c))
 	if want := fmt.Sprintf("fault %d", httpd.TimedOut); body != want {
 		t.Errorf("a dripping header got %q, want %q", body, want)
 	}
@@ -201,7 +202,7 @@ func TestHeaderDripIsCut(t *testing.T) {
 	time.Sleep(30 * time.Millisecond) // the writer notices
 }
 
-// A body may take longer than any timeout as long as it moves; one that only trickles may not.
+// A body may take longer than any timeout as long as it makes progress. A body that only trickles is cut off.
 func TestBodyDeadlineMovesWithProgress(t *testing.T) {
 	s := start(t, httpd.Limits{HeaderTimeout: time.Second, BodyIdle: 2 * time.Second, MinProgress: 1000}, nil)
 	const size = 30_000 // beyond what is read before the handler runs
@@ -217,7 +218,7 @@ func TestBodyDeadlineMovesWithProgress(t *testing.T) {
 				}
 			}
 		}()
-		_, body := answer(t, bufio.NewReader(c))
+		_, body := readResponse(t, bufio.NewReader(c))
 		return body, time.Since(began)
 	}
 	if body, took := send(0, 1500, 250*time.Millisecond); body != fmt.Sprint(size) || took < 2500*time.Millisecond {
@@ -241,11 +242,11 @@ func TestExpectContinue(t *testing.T) {
 	}
 	_, _ = br.ReadString('\n')
 	fmt.Fprint(c, "12345")
-	if resp, body := answer(t, br); resp.StatusCode != 200 || body != "5" {
+	if resp, body := readResponse(t, br); resp.StatusCode != 200 || body != "5" {
 		t.Errorf("got %d %q", resp.StatusCode, body)
 	}
 	fmt.Fprint(c, "POST / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: 5\r\n\r\n")
-	resp, body := answer(t, br)
+	resp, body := readResponse(t, br)
 	if resp.StatusCode != 403 || body != "refused early" || !resp.Close {
 		t.Errorf("got %d %q close=%t; want the refusal and a close, without a 100", resp.StatusCode, body, resp.Close)
 	}
@@ -257,7 +258,6 @@ func TestExpectContinue(t *testing.T) {
 	}
 }
 
-// An early answer must reach a client that is still sending, and the rest of its body must never be taken for a request.
 // A server that is busy for longer than a client may be idle still reads what the client has sent meanwhile.
 func TestBusyServerBlamesNoClient(t *testing.T) {
 	const idle, size = 200 * time.Millisecond, 100_000
@@ -275,12 +275,13 @@ func TestBusyServerBlamesNoClient(t *testing.T) {
 	}}, nil)
 	c := dial(t, s)
 	fmt.Fprintf(c, "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: %d\r\n\r\n%s", size, strings.Repeat("x", size))
-	if resp, body := answer(t, bufio.NewReader(c)); body != fmt.Sprint(size/4, nil) {
-		t.Errorf("%d %q", resp.StatusCode, body)
+	if resp, body := readResponse(t, bufio.NewReader(c)); body != fmt.Sprint(size/4, nil) {
+		t.Errorf("PUT to a busy server: got %d %q, want %q", resp.StatusCode, body, fmt.Sprint(size/4, nil))
 	}
 }
 
-func TestEarlyAnswerWithUnreadBody(t *testing.T) {
+// An early response must reach a client that is still sending, and the rest of the body must never be read as a request.
+func TestEarlyResponseWithUnreadBody(t *testing.T) {
 	s := start(t, httpd.Limits{LingerTime: time.Second}, nil)
 	for _, size := range []int{10, 100 << 10, 8 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
@@ -291,7 +292,7 @@ func TestEarlyAnswerWithUnreadBody(t *testing.T) {
 				_, _ = io.WriteString(c, body)
 			}()
 			br := bufio.NewReader(c)
-			resp, body := answer(t, br)
+			resp, body := readResponse(t, br)
 			if resp.StatusCode != 403 || body != "refused" {
 				t.Fatalf("got %d %q", resp.StatusCode, body)
 			}
@@ -302,7 +303,7 @@ func TestEarlyAnswerWithUnreadBody(t *testing.T) {
 				return
 			}
 			fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-			if resp, body := answer(t, br); resp.StatusCode != 200 || body != "hello" {
+			if resp, body := readResponse(t, br); resp.StatusCode != 200 || body != "hello" {
 				t.Errorf("next request: got %d %q", resp.StatusCode, body)
 			}
 		})
@@ -319,8 +320,8 @@ func TestPipelining(t *testing.T) {
 		"GET / HTTP/1.1\r\nHost: a\r\n\r\n")
 	br := bufio.NewReader(c)
 	for i, want := range []string{"hello", "refused", "3", "", "hello"} {
-		if _, body := answer(t, br); body != want {
-			t.Errorf("answer %d: got %q, want %q", i, body, want)
+		if _, body := readResponse(t, br); body != want {
+			t.Errorf("response %d: got %q, want %q", i, body, want)
 		}
 	}
 }
@@ -349,7 +350,7 @@ func TestTLS(t *testing.T) {
 	c := tls.Client(raw, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})
 	br := bufio.NewReader(c)
 	fmt.Fprint(c, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
-	if _, body := answer(t, br); body != "hello" {
+	if _, body := readResponse(t, br); body != "hello" {
 		t.Fatalf("got %q", body)
 	}
 	if p := c.ConnectionState().NegotiatedProtocol; p != "http/1.1" {
@@ -358,20 +359,20 @@ func TestTLS(t *testing.T) {
 	// The deadlines of bodies work below TLS.
 	fmt.Fprint(c, "PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 100000\r\n\r\n")
 	_, _ = c.Write(make([]byte, 20_000))
-	if _, body := answer(t, br); !strings.HasPrefix(body, "broken body") {
+	if _, body := readResponse(t, br); !strings.HasPrefix(body, "broken body") {
 		t.Errorf("stalled body: got %q", body)
 	}
 }
 
-// A client that forgot the s of https is told so. Whatever else is no TLS gets no answer.
+// A client that speaks plain HTTP to a TLS listener gets an explanation. Other data that is not TLS gets no response.
 func TestPlainHTTPOnTLS(t *testing.T) {
 	s := start(t, httpd.Limits{}, &tls.Config{Certificates: []tls.Certificate{selfSigned(t)}})
 	for _, method := range []string{"GET", "HEAD", "PUT", "POST", "DELETE", "OPTIONS"} {
 		c := dial(t, s)
 		fmt.Fprintf(c, "%s /bucket HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n\r\nhello", method)
-		resp, body := answer(t, bufio.NewReader(c))
+		resp, body := readResponse(t, bufio.NewReader(c))
 		if resp.StatusCode != http.StatusBadRequest || !strings.Contains(body, "https://") {
-			t.Errorf("%s: %d %q", method, resp.StatusCode, body)
+			t.Errorf("%s without TLS: got %d %q, want 400 and a hint at https", method, resp.StatusCode, body)
 		}
 	}
 	c := dial(t, s)

@@ -81,12 +81,12 @@ func (l *listener) Close() error {
 	return l.Listener.Close()
 }
 
-// severAll closes the remaining connections at once.
-func (l *listener) severAll() {
+// abortAll closes the remaining connections at once.
+func (l *listener) abortAll() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for c := range l.mu.conns {
-		c.sever()
+		c.abort()
 	}
 }
 

@@ -30,7 +30,7 @@ func (c *conn) fitBuffer() {
 	if !ok {
 		return
 	}
-	if trip := shortestTrip(tcp); trip > 0 && trip <= nearTrip {
+	if trip := minRoundTrip(tcp); trip > 0 && trip <= nearTrip {
 		_ = tcp.SetWriteBuffer(nearBuffer) // if it fails, the buffer stays as it is
 	}
 }

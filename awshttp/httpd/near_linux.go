@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// shortestTrip returns the shortest round trip time that the kernel has measured on a connection, or 0 if it is unknown.
-func shortestTrip(c *net.TCPConn) time.Duration {
+// minRoundTrip returns the shortest round trip time that the kernel has measured on a connection, or 0 if it is unknown.
+func minRoundTrip(c *net.TCPConn) time.Duration {
 	raw, err := c.SyscallConn()
 	if err != nil {
 		return 0

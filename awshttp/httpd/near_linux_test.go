@@ -13,8 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestSendBufferOfANearClient: a connection over loopback gets a small send buffer when it has been given large answers, not
-// before, and goes on working.
+// A connection over loopback gets a small send buffer only after a large response, and keeps working.
 func TestSendBufferOfANearClient(t *testing.T) {
 	limits := DefaultLimits()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -77,11 +76,11 @@ func TestSendBufferOfANearClient(t *testing.T) {
 	}
 	fitted = 2 * min(fitted, nearBuffer) // Linux doubles what it is told, for its own overhead
 	if nc.(*conn).fitted {
-		t.Errorf("send buffer of %d bytes after answers of %d", buffer(), fitAfter/2)
+		t.Errorf("send buffer of %d bytes after responses of %d", buffer(), fitAfter/2)
 	}
 	send(2 * fitAfter)
 	if n := buffer(); n != fitted {
-		t.Errorf("send buffer of %d bytes after large answers, want %d", n, fitted)
+		t.Errorf("send buffer of %d bytes after large responses, want %d", n, fitted)
 	}
 	send(16 * fitAfter)
 	if n := buffer(); n != fitted {

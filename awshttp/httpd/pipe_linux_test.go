@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 )
 
-// piped is an answer's body that comes through a pipe, piece by piece.
+// piped is a response body that comes through a pipe, piece by piece.
 type piped struct {
 	data []byte
 	r, w int
@@ -49,8 +49,8 @@ func (p *piped) WriteTo(w io.Writer) (int64, error) {
 
 func (p *piped) Close() error { return errors.Join(unix.Close(p.r), unix.Close(p.w)) }
 
-// TestPipe: answers that go to the socket through a pipe arrive whole and in order, behind their header and before the next answer, and a
-// client that takes nothing is cut off as with any other answer.
+// Responses that go to the socket through a pipe arrive whole and in order, after their header and before the next
+// response. A client that reads nothing is cut off, as with any other response.
 func TestPipe(t *testing.T) {
 	data := make([]byte, 3_000_000)
 	rand.NewChaCha8([32]byte{1}).Read(data)

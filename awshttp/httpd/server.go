@@ -141,7 +141,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		return nil
 	}
 	for _, l := range listeners {
-		l.severAll()
+		l.abortAll()
 	}
 	// The handlers of closed connections end at their next read or write.
 	wait := time.NewTimer(5 * time.Second)
@@ -220,7 +220,7 @@ func (s *Server) afterHandler(ctx *fasthttp.RequestCtx) {
 	}
 }
 
-// plainOnTLS is the whole answer to a client that speaks plain HTTP to a listener with TLS.
+// plainOnTLS is the whole response to a client that speaks plain HTTP to a listener with TLS.
 const plainOnTLS = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\n\r\n" +
 	"This port speaks HTTPS. Use https:// in the URL of the endpoint.\n"
 

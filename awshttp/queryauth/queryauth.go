@@ -51,7 +51,7 @@ func Parts(fctx *fasthttp.RequestCtx) (path, rawQuery string) {
 	return path, rawQuery
 }
 
-// Who verifies the signature of a request with the given body and returns the sender. scheme says how the request was
+// Who verifies the signature of a request with the given body and returns the caller. scheme says how the request was
 // signed, also if there is an error.
 func (a *Authenticator) Who(ctx context.Context, fctx *fasthttp.RequestCtx, body string, now time.Time) (who iam.Principal, scheme string, err error) {
 	path, rawQuery := Parts(fctx)

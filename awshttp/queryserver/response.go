@@ -31,7 +31,7 @@ func (r *exchange) respond(out Result, err error) {
 	}
 	res.SetStatusCode(failure.Status)
 	output := res.Body()
-	r.pack()
+	r.compress()
 	awshttp.DelayResponse(r.fctx, r.Time)
 	e := awshttp.Event{
 		Service: r.route.SigningName, Operation: r.Action, RequestID: r.RequestID, Method: string(r.fctx.Method()), Remote: r.fctx.RemoteAddr(), UserAgent: r.UserAgent,
@@ -43,7 +43,7 @@ func (r *exchange) respond(out Result, err error) {
 		e.Operation = r.service.Name + ":" + r.Action
 	}
 	r.cfg.Observer.Observe(&e)
-	if len(res.Body()) == len(output) && cap(output) <= maxKeptDocument { // it was not packed
+	if len(res.Body()) == len(output) && cap(output) <= maxKeptDocument { // the response was not compressed
 		res.SwapBody(output) // for the next response
 	}
 }
@@ -101,23 +101,23 @@ func (r *exchange) errorDocument(e *queryerr.Error) []byte {
 }
 
 const (
-	// packable is the maximum size of responses that are compressed. Larger ones would not fit into one read.
-	packable = 48 << 10
+	// maxCompressed is the maximum size of responses that are compressed. Larger ones would not fit into one read.
+	maxCompressed = 48 << 10
 	// maxKeptDocument is the size of the largest buffer that a connection keeps.
 	maxKeptDocument = 128 << 10
 )
 
-// pack compresses a response if the client accepts this and the result is small enough to be sent without delay. The AWS
+// compress compresses a response if the client accepts this and the result is small enough to be sent without delay. The AWS
 // SDK for Go accepts it: a compressed description of five instances has 2.3 KiB. EC2 also sends the header Vary with
 // Accept-Encoding.
-func (r *exchange) pack() {
+func (r *exchange) compress() {
 	res := &r.fctx.Response
 	body := res.Body()
 	if len(body) <= awshttp.OneRead {
 		return
 	}
 	res.Header.Set("Vary", "accept-encoding")
-	if len(body) > packable || !r.fctx.Request.Header.HasAcceptEncoding("gzip") {
+	if len(body) > maxCompressed || !r.fctx.Request.Header.HasAcceptEncoding("gzip") {
 		return
 	}
 	packed := fasthttp.AppendGzipBytesLevel(nil, body, fasthttp.CompressBestSpeed)

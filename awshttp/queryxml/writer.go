@@ -41,11 +41,11 @@ func (w *Writer) Header() { w.b = append(w.b, `<?xml version="1.0" encoding="UTF
 
 // Open writes a start tag.
 func (w *Writer) Open(name string) {
-	const room = 1 << 10
-	if cap(w.b)-len(w.b) < room {
+	const free = 1 << 10
+	if cap(w.b)-len(w.b) < free {
 		// Double the capacity, so that a large document is copied once on average. append would grow it by only a quarter
 		// at a time and copy it four times.
-		w.b = append(make([]byte, 0, 2*cap(w.b)+room), w.b...)
+		w.b = append(make([]byte, 0, 2*cap(w.b)+free), w.b...)
 	}
 	w.b = append(append(append(w.b, '<'), name...), '>')
 }
