@@ -32,12 +32,18 @@ import (
 type objects struct {
 	mu  sync.Mutex
 	all map[string]string
+	// outages is how many of the next calls of Put fail as unavailable.
+	outages int
 }
 
 func (o *objects) Put(_ context.Context, key string, body io.Reader, _ int64) error {
 	data, err := io.ReadAll(body)
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	if o.outages > 0 {
+		o.outages--
+		return errs.New(errs.Unavailable, "", "the bucket is unavailable")
+	}
 	o.all[key] = string(data)
 	return err
 }
@@ -115,6 +121,7 @@ func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
 	c := &cloud{store: store, nets: nets, held: held, objects: &objects{all: map[string]string{}}}
 	c.services, err = controlplane.Open(ctx, controlplane.Config{
 		Store: store, Network: nets, IAM: people, Objects: c.objects, Scratch: t.TempDir(), Quotas: q,
+		Inspector: rawDisks{}, Upload: c.objects.upload,
 		Types: func(name string) (compute.InstanceType, bool) {
 			return compute.InstanceType{Name: name, VCPUs: 2, MemoryMiB: 512, Architectures: []string{"x86_64"}},
 				name == "t3.nano"
