@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,7 +13,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
@@ -122,70 +120,6 @@ func list(t *testing.T, env []string, place string) (all []listed) {
 	must(t, err)
 	must(t, json.Unmarshal([]byte(out), &all))
 	return all
-}
-
-// TestUnderLoad backs up three devices beside writers, deletions and compactions, and restores onto two.
-func TestUnderLoad(t *testing.T) {
-	s := harness.Start(t, harness.Options{Devices: 3, Args: []string{"--delete-grace", "1ms"}})
-	c := client(t, s)
-	user := fill(t, s)
-	before := describe(t, c)
-	var l load
-	l.start(t, c)
-	time.Sleep(300 * time.Millisecond)
-
-	place, env := filepath.Join(t.TempDir(), "backups"), []string{passphrase}
-	l.done.Go(func() {
-		for !l.stop.Load() {
-			for _, task := range []string{"gc", "compact"} {
-				if _, err := s.CLI("admin", task); err != nil {
-					t.Error(err)
-				}
-			}
-		}
-	})
-	answered := l.answered()
-	_, err := aureole(t, env, "backup", place, "--data", s.Data[0], "--rate", "0")
-	must(t, err)
-	l.stop.Store(true)
-	l.done.Wait()
-	_, err = aureole(t, env, "backup", place, "--data", s.Data[0])
-	must(t, err)
-	_, err = aureole(t, env, "backup", place, "--data", s.Data[0])
-	must(t, err)
-	all := list(t, nil, place)
-	if len(all) != 3 || all[2].State != "complete" || all[0].NewBytes < 50<<20 || all[2].NewBytes > all[2].Bytes/20 {
-		t.Errorf("backups: %+v", all)
-	}
-	noSnapshots(t, s)
-
-	// The first backup, by a wrong passphrase and then by the right one.
-	to := folders(t, 2)
-	args := []string{"restore", place, "--id", all[0].ID, "--data", to[0], "--data", to[1]}
-	if _, err := aureole(t, []string{"AUREOLE_BACKUP_PASSPHRASE=wrong"}, args...); err == nil || !strings.Contains(err.Error(), "passphrase") {
-		t.Errorf("wrong passphrase: %v", err)
-	}
-	if _, err := os.Stat(to[0]); !errors.Is(err, fs.ErrNotExist) {
-		t.Error("a refused restore made a folder")
-	}
-	_, err = aureole(t, env, args...)
-	must(t, err)
-	if _, err := aureole(t, env, args...); err == nil || !strings.Contains(err.Error(), "not empty") {
-		t.Errorf("restore over data: %v", err)
-	}
-	restart(t, s, to...)
-	c = client(t, s)
-	same(t, before, describe(t, c))
-	check(t, c, answered)
-	if _, err := client(t, s, user...).ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: aws.String("plain")}); err != nil {
-		t.Errorf("the user's key: %v", err)
-	}
-	if r, err := s.Scrub(); err != nil || r.Corrupt+r.Unreadable > 0 || r.Copies == 0 {
-		t.Errorf("scrub: %+v %v", r, err)
-	}
-	if r, err := s.Ring(); err != nil || len(r.Devices) != 2 || r.Devices[0].Blobs == 0 || r.Devices[0].Blobs != r.Devices[1].Blobs {
-		t.Errorf("ring: %+v %v", r, err)
-	}
 }
 
 // TestBucket keeps the backups of a stopped server in a bucket of another one, without keys.

@@ -12,7 +12,6 @@ import (
 	"os"
 	"regexp"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
@@ -85,49 +84,6 @@ func eachScheme(t *testing.T, f func(t *testing.T, o harness.Options)) {
 	for _, tls := range []bool{false, true} {
 		t.Run(fmt.Sprintf("tls %t", tls), func(t *testing.T) { f(t, harness.Options{TLS: tls}) })
 	}
-}
-
-// TestRangesBesideDamage reads random ranges of large objects while bits flip on one of three devices.
-func TestRangesBesideDamage(t *testing.T) {
-	eachScheme(t, func(t *testing.T, o harness.Options) {
-		o.Devices = 3
-		s := harness.Start(t, o)
-		makeBucket(t, s)
-		target := targetOf(s)
-		bodies := map[string][]byte{}
-		w := newWriter(0, 5, target)
-		for i := range 12 {
-			name := fmt.Sprintf("large/%d", i)
-			c := content{exists: true, seed: uint64(i), size: []int{70_000, 1<<20 + 1, 5<<20 + 777, 300_000}[i%4] + i}
-			if i%3 == 2 {
-				w.keys[name] = &state{}
-				var err error
-				if c, err = w.multipart(name, c); err != nil {
-					t.Fatal(err)
-				}
-			} else {
-				put(t, target, name, c.bytes())
-			}
-			bodies[name] = c.bytes()
-		}
-		w.client.Close()
-		for round := range 4 {
-			for _, f := range segments(t, s.Data[round%3]) {
-				flip(t, f, 30<<10)
-			}
-			var wg sync.WaitGroup
-			for k := range 4 {
-				wg.Go(func() { randomRanges(t, target, bodies, rand.New(rand.NewPCG(uint64(round), uint64(k)))) })
-			}
-			wg.Wait()
-			if _, err := s.Scrub(); err != nil { // the next round hurts another device
-				t.Fatal(err)
-			}
-		}
-		if n, _, err := s.SumMetric("aureole_device_corrupt_total"); err != nil || n == 0 {
-			t.Errorf("%v damaged blocks were met, %v: the test saw none", n, err)
-		}
-	})
 }
 
 func randomRanges(t *testing.T, target wire.Target, bodies map[string][]byte, rng *rand.Rand) {

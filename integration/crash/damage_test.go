@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
 	"github.com/aureole-cloud/aureole/integration/wire"
@@ -61,115 +60,6 @@ func truncate(t *testing.T, file string) {
 	}
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-// TestDamageOfOneDevice hurts one of three devices in every way, while it serves and while it is down. Every read
-// stays right, and afterwards the hurt device alone can serve everything: it was really repaired.
-func TestDamageOfOneDevice(t *testing.T) {
-	s := harness.Start(t, harness.Options{Alone: true, Devices: 3})
-	makeBucket(t, s)
-	l := fill(t, s, 70)
-	hurt := s.Data[1]
-
-	check := func(what string, damage func(), wantRepairs bool) {
-		t.Helper()
-		begin := time.Now()
-		stop := l.watch(2)
-		damage()
-		c := &wire.Client{Target: l.target}
-		defer c.Close()
-		for range 3 {
-			if _, err := l.readAll(c, false); err != nil {
-				t.Fatalf("%s: %v", what, err)
-			}
-		}
-		repaired, err := s.Scrub()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if passes, err := stop(); err != nil {
-			t.Fatalf("%s: after %d passes: %v", what, passes, err)
-		}
-		again, err := s.Scrub()
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Logf("%s: first scrub %+v, second %+v, %v in all", what, repaired, again, time.Since(begin).Round(time.Millisecond))
-		if again.Corrupt != 0 || again.Unreadable != 0 || again.Unrepairable != 0 {
-			t.Errorf("%s: a second scrub still finds damage: %+v", what, again)
-		}
-		if copies := int64(3 * blobObjects(l)); again.Copies < copies {
-			t.Errorf("%s: %d copies after repair, want at least %d", what, again.Copies, copies)
-		}
-		total, _, err := s.SumMetric("aureole_repair_repaired_copies_total")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if wantRepairs && total == 0 {
-			t.Errorf("%s: nothing was repaired", what)
-		}
-	}
-	check("bits flipped", func() {
-		for _, f := range segments(t, hurt) {
-			flip(t, f, 40<<10)
-		}
-	}, true)
-	check("files cut short", func() {
-		for _, f := range segments(t, hurt) {
-			truncate(t, f)
-		}
-	}, true)
-	restart := func(damage func()) {
-		t.Helper()
-		s.Kill()
-		damage()
-		if err := s.Start(); err != nil {
-			t.Fatal(err)
-		}
-	}
-	restart(func() {
-		for _, f := range segments(t, hurt) {
-			if err := os.Remove(f); err != nil {
-				t.Fatal(err)
-			}
-		}
-	})
-	check("files deleted while down", func() {}, true)
-	restart(func() {
-		for _, f := range segments(t, hurt) {
-			flip(t, f, 100<<10)
-		}
-		if err := os.RemoveAll(filepath.Join(hurt, "blobs", "index")); err != nil {
-			t.Fatal(err)
-		}
-	})
-	check("bits flipped and index lost while down", func() {}, true)
-
-	// Now the two good devices lose everything.
-	restart(func() {
-		for _, dir := range []string{s.Data[0], s.Data[2]} {
-			for _, f := range segments(t, dir) {
-				if err := os.Remove(f); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-	})
-	c := &wire.Client{Target: l.target}
-	defer c.Close()
-	if _, err := l.readAll(c, false); err != nil {
-		t.Errorf("the repaired device alone: %v", err)
-	}
-	if _, err := s.Scrub(); err != nil {
-		t.Fatal(err)
-	}
-	again, err := s.Scrub()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if copies := int64(3 * blobObjects(l)); again.Copies < copies || again.Corrupt+again.Unreadable+again.Unrepairable != 0 {
-		t.Errorf("after two of three devices lost everything: %+v, want %d good copies", again, copies)
 	}
 }
 

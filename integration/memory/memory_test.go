@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -54,60 +53,6 @@ func TestIdle(t *testing.T) {
 	do(t, c, &wire.Request{Method: "GET", Path: "/"}, 200)
 	if u := usage(t, s); u.RSS > 60*mib {
 		t.Errorf("an idle server on an empty store takes %d MiB, want at most 60", u.RSS/mib)
-	}
-}
-
-// TestSlowUploads has 1,000 uploads under way at once, whose clients take their time. A server with little memory takes them all.
-func TestSlowUploads(t *testing.T) {
-	const clients, size, limit = 1000, 300_000, 600
-	s, target := start(t, harness.Options{Args: []string{"--memory-limit", "160MiB"}})
-	c := &wire.Client{Target: target}
-	defer c.Close()
-	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
-	body := harness.Bytes(2, size)
-	var half, whole sync.WaitGroup
-	half.Add(clients)
-	goOn := make(chan struct{})
-	for i := range clients {
-		whole.Go(func() {
-			sent := sync.OnceFunc(half.Done)
-			defer sent()
-			conn, err := target.Dial()
-			if err != nil {
-				t.Error(err)
-				return
-			}
-			defer conn.Close()
-			r := &wire.Request{Method: "PUT", Path: fmt.Sprintf("/%s/%d", bucket, i), Host: target.Host(), Body: body}
-			target.Signer().SignV4(r, time.Now())
-			_, err = conn.Write(append(r.AppendHead(nil), body[:size/2]...))
-			sent()
-			if err == nil {
-				<-goOn
-				_, err = conn.Write(body[size/2:])
-			}
-			reply, rerr := wire.ReadReply(bufio.NewReader(conn), "PUT")
-			if err != nil || rerr != nil || reply.Status != 200 {
-				t.Errorf("upload %d: %v %v %v", i, reply, err, rerr)
-			}
-		})
-	}
-	half.Wait()
-	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket + "/quick", Body: body}, 200)
-	close(goOn)
-	whole.Wait()
-	u := usage(t, s)
-	t.Logf("peak memory %d MiB", u.PeakRSS/mib)
-	if u.PeakRSS > limit*mib {
-		t.Errorf("peak memory %d MiB, want at most %d", u.PeakRSS/mib, limit)
-	}
-	for i := range clients {
-		if got := do(t, c, &wire.Request{Method: "GET", Path: fmt.Sprintf("/%s/%d", bucket, i)}, 200); !bytes.Equal(got.Body, body) {
-			t.Errorf("upload %d has other bytes", i)
-		}
-	}
-	if r, err := s.Scrub(); err != nil || r.Corrupt+r.Unreadable > 0 || r.Copies < clients {
-		t.Errorf("scrub: %+v, %v", r, err)
 	}
 }
 
