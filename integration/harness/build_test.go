@@ -21,13 +21,14 @@ type sandbox struct {
 
 func newSandbox(t *testing.T) sandbox {
 	s := sandbox{t, t.TempDir()}
-	for to, from := range map[string]string{
-		"integration/harness":  ".",
-		"integration/testutil": "../testutil",
-		"integration/probe":    "testdata/probe",
-		"cmd/aureole":          "testdata/server",
-	} {
-		CopyTree(t, filepath.Join(s.root, to), from)
+	CopyTree(t, s.root+"/integration/probe", "testdata/probe")
+	CopyTree(t, s.root+"/cmd/aureole", "testdata/server")
+	root := testutil.MustGet(Root())(t)
+	list := exec.Command("go", "list", "-deps", "-f", "{{if and .Module .Module.Main}}{{.Dir}}{{end}}", ".")
+	for dir := range strings.Lines(string(testutil.MustGet(list.Output())(t))) {
+		for _, name := range testutil.MustGet(filepath.Glob(strings.TrimSpace(dir) + "/*.[gs]*"))(t) {
+			s.write(strings.TrimPrefix(name, root), string(testutil.MustGet(os.ReadFile(name))(t)))
+		}
 	}
 	for _, name := range []string{"go.mod", "go.sum"} {
 		s.write(name, string(testutil.MustGet(os.ReadFile("../../"+name))(t)))

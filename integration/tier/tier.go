@@ -90,7 +90,11 @@ func goroutinesMeet(t Test) bool {
 			return true
 		}
 	}
-	return t.StartsGoroutines
+	if t.Name == "TestFaults" || t.Name == "TestScale" {
+		return false // each would take a third of the tier's budget; the long tier has them
+	}
+	// These tests start their goroutines in helpers.
+	return t.StartsGoroutines || strings.Contains(t.Name, "Linear") || strings.Contains(t.Name, "UnderTraffic")
 }
 
 // usesRaceServer selects the tests that "make test-race" runs against a server with the race detector.
