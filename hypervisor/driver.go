@@ -9,139 +9,139 @@ import (
 
 // Errors of drivers. Returned errors wrap them.
 var (
-	// ErrNotFound means that there is no machine, disk or interface of that name.
+	// ErrNotFound means that there is no VM, disk or interface of that name.
 	ErrNotFound = errors.New("hypervisor: not found")
-	// ErrForeign means that the name or the UUID belongs to a machine of another owner. That machine was not changed.
-	ErrForeign = errors.New("hypervisor: machine of another owner")
-	// ErrInvalid means that no host can run a machine with this description.
+	// ErrForeign means that the name or the UUID belongs to a VM of another owner. That VM was not changed.
+	ErrForeign = errors.New("hypervisor: VM of another owner")
+	// ErrInvalid means that no host can run a VM with this description.
 	ErrInvalid = errors.New("hypervisor: invalid description")
-	// ErrState means that the machine's state does not allow the call, such as Console for a machine that is off.
+	// ErrState means that the VM's state does not allow the call, such as Console for a VM that is off.
 	ErrState = errors.New("hypervisor: wrong state")
-	// ErrUnavailable means that the daemon refuses connections or does not answer. The call may have had its effect.
+	// ErrUnavailable means that the daemon refuses connections or does not respond. The call may have had its effect.
 	ErrUnavailable = errors.New("hypervisor: unavailable")
-	// ErrNoCapacity means that the host has too little memory or disk space for the machine.
+	// ErrNoCapacity means that the host has too little memory or disk space for the VM.
 	ErrNoCapacity = errors.New("hypervisor: out of capacity")
 	// ErrUnsupported means that the driver does not have this function. The in-memory driver has no console, for example.
 	ErrUnsupported = errors.New("hypervisor: not supported by this driver")
 )
 
-// Driver runs the machines of one owner on one host. All methods may be called concurrently, also for the same machine.
+// Driver runs the VMs of one owner on one host. All methods may be called concurrently, also for the same VM.
 // See the package comment for what every driver guarantees.
 type Driver interface {
 	// Capacity returns the resources of the host, and how it executes guests.
 	Capacity(ctx context.Context) (Capacity, error)
 
-	// Prepare gives the emulator access to a folder for disks, kernels and console logs. The emulator may run as another
-	// user. That user, and no other, gets the permission to traverse the folder and those above it.
+	// Prepare gives the emulator access to a directory for disks, kernels and console logs. The emulator may run as another
+	// user. That user, and no other, gets the permission to traverse the directory and those above it.
 	Prepare(ctx context.Context, dir string) error
-	// Share gives the emulator's user read access to a file that several machines use, such as a backing file or a kernel.
-	// Only the owner may write the file, and no other user may read it. Files of a single machine do not need this:
+	// Share gives the emulator's user read access to a file that several VMs use, such as a backing file or a kernel.
+	// Only the owner may write the file, and no other user may read it. Files of a single VM do not need this:
 	// libvirt gives the emulator access to them at each start. A socket may also be written.
 	Share(ctx context.Context, file string) error
 
-	// Define defines a machine without starting it. If the name is defined already, the new description replaces the old
-	// one; a running machine uses it from its next start on. It returns ErrInvalid if the UUID is not the same as before.
+	// Define defines a VM without starting it. If the name is defined already, the new description replaces the old
+	// one; a running VM uses it from its next start on. It returns ErrInvalid if the UUID is not the same as before.
 	Define(ctx context.Context, s *Spec) error
-	// Undefine removes the definition of a machine. It is no error if there is none. It returns ErrState if the machine is
+	// Undefine removes the definition of a VM. It is no error if there is none. It returns ErrState if the VM is
 	// on.
 	Undefine(ctx context.Context, name string) error
 
-	// Start starts a machine, paused before its first instruction. It does nothing if the machine is on, whether it is
+	// Start starts a VM, paused before its first instruction. It does nothing if the VM is on, whether it is
 	// paused or not.
 	Start(ctx context.Context, name string) error
-	// Resume resumes a paused machine. It returns ErrState if the machine is off.
+	// Resume resumes a paused VM. It returns ErrState if the VM is off.
 	Resume(ctx context.Context, name string) error
-	// Pause suspends a running machine. It returns ErrState if the machine is off.
+	// Pause suspends a running VM. It returns ErrState if the VM is off.
 	Pause(ctx context.Context, name string) error
-	// Stop asks the guest to shut down and returns once the machine is off. If the guest has not shut down after grace,
-	// Stop turns the machine off. It is no error if the machine is off or does not exist. If ctx ends first, the guest may
+	// Stop asks the guest to shut down and returns once the VM is off. If the guest has not shut down after grace,
+	// Stop turns the VM off. It is no error if the VM is off or does not exist. If ctx ends first, the guest may
 	// still shut down.
 	Stop(ctx context.Context, name string, grace time.Duration) error
-	// Destroy turns a machine off without asking the guest. It is no error if the machine is off or does not exist.
+	// Destroy turns a VM off without asking the guest. It is no error if the VM is off or does not exist.
 	Destroy(ctx context.Context, name string) error
-	// Reboot asks the guest to reboot. If the guest has not done so after grace, Reboot resets the machine. Disks,
-	// interfaces and the machine's identity stay the same. It returns ErrState if the machine is off.
+	// Reboot asks the guest to reboot. If the guest has not done so after grace, Reboot resets the VM. Disks,
+	// interfaces and the VM's identity stay the same. It returns ErrState if the VM is off.
 	Reboot(ctx context.Context, name string, grace time.Duration) error
 
-	// Save pauses a machine, syncs its disks, and writes its memory and the state of its devices to w. The machine stays
+	// Save pauses a VM, syncs its disks, and writes its memory and the state of its devices to w. The VM stays
 	// paused, also after an error.
 	Save(ctx context.Context, name string, w io.Writer) error
-	// Restore defines a machine that is off and starts it, paused, from what Save wrote. Its first disk takes the place of
+	// Restore defines a VM that is off and starts it, paused, from what Save wrote. Its first disk takes the place of
 	// the saved first disk; the others must have the saved serials. All must hold what they held then. Interfaces that were
 	// not saved are attached. It returns ErrInvalid if the state is damaged or does not fit. After an error, or if the call
-	// was interrupted, the caller must destroy the machine.
+	// was interrupted, the caller must destroy the VM.
 	Restore(ctx context.Context, s *Spec, r io.Reader) error
 	// Migrate is like Save, but the guest runs until nearly all is written, and is slowed down if it changes its memory faster.
 	// Where the emulator would lose some of those changes, the guest is paused first.
-	// After an error the machine may run or be paused. Until it is resumed, it must not be asked to change its
-	// disks; nor must a machine that is restored with LateDisks.
+	// After an error the VM may run or be paused. Until it is resumed, it must not be asked to change its
+	// disks; nor must a VM that is restored with LateDisks.
 	Migrate(ctx context.Context, name string, w io.Writer) error
 
-	// AttachDisk attaches a disk, also for later starts. It does nothing if the machine has a disk with the same serial
+	// AttachDisk attaches a disk, also for later starts. It does nothing if the VM has a disk with the same serial
 	// and source. It returns ErrInvalid if the disk with that serial has another source.
 	AttachDisk(ctx context.Context, name string, d *Disk) error
 	// DetachDisk detaches a disk, and returns once the guest has released it. It is no error if there is no such disk.
 	DetachDisk(ctx context.Context, name, serial string) error
 	// EjectDisk completes a DetachDisk that the guest has not answered. The guest loses the disk, and what it has not written
-	// to it yet. If the call is interrupted, the machine may stay paused.
+	// to it yet. If the call is interrupted, the VM may stay paused.
 	EjectDisk(ctx context.Context, name, serial string) error
-	// ResizeDisk grows a disk of a running machine to size bytes, and its file if necessary. It returns ErrState if the
-	// machine is off; the caller can then grow the file itself.
+	// ResizeDisk grows a disk of a running VM to size bytes, and its file if necessary. It returns ErrState if the
+	// VM is off; the caller can then grow the file itself.
 	ResizeDisk(ctx context.Context, name, serial string, size int64) error
 	// LimitDisk sets the throughput limits of a disk, now and for later starts.
 	LimitDisk(ctx context.Context, name, serial string, l Limits) error
-	// Disks returns the files that a machine has open, from the top layer down, by the serials of its disks. A machine that
+	// Disks returns the files that a VM has open, from the top layer down, by the serials of its disks. A VM that
 	// is off has none. The socket of an export counts as a file.
 	Disks(ctx context.Context, name string) (map[string][]string, error)
-	// DiskRequests returns how many reads and writes the guest has made on all its disks since its machine started.
+	// DiskRequests returns how many reads and writes the guest has made on all its disks since its VM started.
 	DiskRequests(ctx context.Context, name string) (int64, error)
-	// FreezeDisks makes a machine that is on write to new layers, on all the disks at one instant. The Path of each is an
+	// FreezeDisks makes a VM that is on write to new layers, on all the disks at one instant. The Path of each is an
 	// empty layer, and the first of its Layers is the file written so far. It skips disks that have their Path already.
 	FreezeDisks(ctx context.Context, name string, disks []Disk) error
-	// MergeLayer copies a frozen layer of a machine that is on into the layer below, and takes it out of the disk. It does
+	// MergeLayer copies a frozen layer of a VM that is on into the layer below, and takes it out of the disk. It does
 	// nothing if the disk has no such layer. If ctx ends first, the merge goes on until the disk is changed otherwise.
 	MergeLayer(ctx context.Context, name, serial, layer string) error
-	// PullDisk copies all that lies below the top layer of a machine's disk into that layer, at most rate MiB/s unless that is
+	// PullDisk copies all that lies below the top layer of a VM's disk into that layer, at most rate MiB/s unless that is
 	// 0, and takes the other files out of the disk. The copy is durable only once the layer is frozen. progress is told the
 	// percentage now and then. If ctx ends first, the copy goes on until the disk is changed otherwise.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
-	// ForgetKey makes the hypervisor forget the key of a disk that no machine has any more. It is no error if it has none.
+	// ForgetKey makes the hypervisor forget the key of a disk that no VM has any more. It is no error if it has none.
 	ForgetKey(ctx context.Context, serial string) error
-	// AttachNIC attaches a network interface, also for later starts. It does nothing if the machine has an interface with
+	// AttachNIC attaches a network interface, also for later starts. It does nothing if the VM has an interface with
 	// the same MAC and tap.
 	AttachNIC(ctx context.Context, name string, n *NIC) error
 	// DetachNIC detaches a network interface, and returns once the guest has released it. It is no error if there is no
 	// such interface.
 	DetachNIC(ctx context.Context, name, mac string) error
 
-	// Get returns a machine, or ErrNotFound.
-	Get(ctx context.Context, name string) (Machine, error)
-	// List returns all machines of the owner, on or off, sorted by name.
-	List(ctx context.Context) ([]Machine, error)
-	// Process returns the process id of a machine's emulator, or ErrNotFound. It works without the daemon.
+	// Get returns a VM, or ErrNotFound.
+	Get(ctx context.Context, name string) (VM, error)
+	// List returns all VMs of the owner, on or off, sorted by name.
+	List(ctx context.Context) ([]VM, error)
+	// Process returns the process id of a VM's emulator, or ErrNotFound. It works without the daemon.
 	Process(name string) (int, error)
-	// Down returns an error while the daemon does not answer.
+	// Down returns an error while the daemon does not respond.
 	Down() error
-	// Stats returns the resource usage of a running machine.
+	// Stats returns the resource usage of a running VM.
 	Stats(ctx context.Context, name string) (Stats, error)
 	// Watch returns a channel that receives events until ctx is done; then it is closed. The first event is an
-	// EventResync. So a watcher that lists the machines on every EventResync misses no change.
+	// EventResync. So a watcher that lists the VMs on every EventResync misses no change.
 	Watch(ctx context.Context) <-chan Event
 
-	// Console opens the serial console of a machine that is on, for reading and writing. It ends when it is closed, ctx is
-	// done or the machine is off. Opening it again closes the previous one.
+	// Console opens the serial console of a VM that is on, for reading and writing. It ends when it is closed, ctx is
+	// done or the VM is off. Opening it again closes the previous one.
 	Console(ctx context.Context, name string) (io.ReadWriteCloser, error)
 	// Screenshot returns a JPEG picture of the first display. With wake, it presses the shift key first.
 	Screenshot(ctx context.Context, name string, wake bool) ([]byte, error)
 
-	// Close closes the watchers and connections and waits until they have ended. The machines keep running.
+	// Close closes the watchers and connections and waits until they have ended. The VMs keep running.
 	Close() error
 }
 
-// State is the state of a machine.
+// State is the state of a VM.
 type State uint8
 
-// The states of a machine.
+// The states of a VM.
 const (
 	StateOff          State = iota // defined but not running
 	StatePaused                    // in memory, not executing
@@ -167,10 +167,10 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// On reports whether the machine uses memory and devices of the host.
+// On reports whether the VM uses memory and devices of the host.
 func (s State) On() bool { return s != StateOff }
 
-// Reason is the reason for a machine's state, as far as the hypervisor knows it.
+// Reason is the reason for a VM's state, as far as the hypervisor knows it.
 type Reason uint8
 
 // The reasons.
@@ -180,7 +180,7 @@ const (
 	ReasonDestroyed               // off: turned off by this driver or by another program
 	ReasonCrashed                 // off or crashed: the guest panicked or the emulator died
 	ReasonFailed                  // off: the emulator did not start
-	ReasonLost                    // off: the daemon lost the machine, or the host went down
+	ReasonLost                    // off: the daemon lost the VM, or the host went down
 	ReasonIOError                 // paused: a disk failed; call Resume when it works again
 	ReasonUser                    // paused by Start or Pause, or by an administrator
 )
@@ -194,8 +194,8 @@ func (r Reason) String() string {
 	return "unknown"
 }
 
-// Machine is the state of a machine.
-type Machine struct {
+// VM is the state of a VM.
+type VM struct {
 	Name   string
 	UUID   string
 	State  State
@@ -207,13 +207,13 @@ type EventKind uint8
 
 // The kinds of events.
 const (
-	// EventResync means that events may have been lost, so the watcher must list the machines again. It names no machine.
+	// EventResync means that events may have been lost, so the watcher must list the VMs again. It names no VM.
 	EventResync EventKind = iota
-	// EventState means that the machine's state has changed. State and Reason are set.
+	// EventState means that the VM's state has changed. State and Reason are set.
 	EventState
 	// EventReboot means that the guest has rebooted. The state is the same as before.
 	EventReboot
-	// EventUndefined means that the machine's definition was removed.
+	// EventUndefined means that the VM's definition was removed.
 	EventUndefined
 	// EventDiskDetached and EventNICDetached mean that the guest has released a device. Device is its serial or MAC.
 	EventDiskDetached
@@ -222,21 +222,21 @@ const (
 	EventDiskError
 )
 
-// Event is a change of one machine. The events of a machine arrive in the order in which they happened.
+// Event is a change of one VM. The events of a VM arrive in the order in which they happened.
 type Event struct {
-	Kind    EventKind
-	Machine string
-	State   State  // for EventState
-	Reason  Reason // for EventState
-	Device  string // serial or MAC, for events about a device
-	Time    time.Time
+	Kind   EventKind
+	VM     string
+	State  State  // for EventState
+	Reason Reason // for EventState
+	Device string // serial or MAC, for events about a device
+	Time   time.Time
 }
 
-// Capacity is what the host has for machines.
+// Capacity is what the host has for VMs.
 type Capacity struct {
 	VCPUs      int    // online processors of the host
 	Memory     int64  // total memory of the host in bytes
-	MemoryFree int64  // bytes that are available for machines now
+	MemoryFree int64  // bytes that are available for VMs now
 	Arch       string // architecture of the guests: x86_64 or aarch64
 	Accel      Accel
 	// Version is the hypervisor and its version for display, such as "qemu 7.2.0, libvirt 9.0.0".
@@ -253,7 +253,7 @@ const (
 	AccelNone Accel = "none" // not at all: the in-memory driver
 )
 
-// Stats is the resource usage of a machine since it was started.
+// Stats is the resource usage of a VM since it was started.
 type Stats struct {
 	CPUTime    time.Duration
 	MemoryRSS  int64 // resident memory of the emulator in bytes

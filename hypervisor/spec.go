@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// Limits of a machine, which [Spec.Validate] checks.
+// Limits of a VM, which [Spec.Validate] checks.
 const (
 	MaxVCPUs   = 512
 	MinMemory  = 32 << 20
@@ -23,10 +23,10 @@ const (
 	MaxSerial = 20
 )
 
-// Spec describes a machine. It refers to files and taps by name only, so it defines the same machine on any host that has
+// Spec describes a VM. It refers to files and taps by name only, so it defines the same VM on any host that has
 // them.
 type Spec struct {
-	// Name is the name of the machine, unique on the host: 1 to 63 characters of [A-Za-z0-9._-].
+	// Name is the name of the VM, unique on the host: 1 to 63 characters of [A-Za-z0-9._-].
 	Name string
 	// UUID is the UUID that the guest reads from its firmware. [UUIDFor] derives one from a name.
 	UUID string
@@ -34,17 +34,17 @@ type Spec struct {
 	VCPUs int
 	// Memory is the memory size in bytes, a multiple of 1 MiB.
 	Memory int64
-	// MemoryFile, if set, is the absolute path of a file of the size Memory that holds the memory. After Start the machine
-	// writes to it, and Save leaves the memory out. After Restore the machine keeps its changes to itself, so many can
+	// MemoryFile, if set, is the absolute path of a file of the size Memory that holds the memory. After Start the VM
+	// writes to it, and Save leaves the memory out. After Restore the VM keeps its changes to itself, so many can
 	// share the file.
 	MemoryFile string
-	// AllPorts lets the running machine take up to MaxDisks disks, instead of only a few more than it starts with.
+	// AllPorts lets the running VM take up to MaxDisks disks, instead of only a few more than it starts with.
 	AllPorts bool
 	// Identity is the hardware information in the firmware.
 	Identity Identity
 	// Display adds a VGA display, which Screenshot needs.
 	Display bool
-	// Boot says what the machine boots. The zero value means the first disk, by BIOS.
+	// Boot says what the VM boots. The zero value means the first disk, by BIOS.
 	Boot Boot
 	// Disks are the disks in the order in which the guest sees them. The first is the root disk.
 	Disks []Disk
@@ -52,7 +52,7 @@ type Spec struct {
 	LateDisks bool
 	// NICs are the network interfaces in the order in which the guest sees them.
 	NICs []NIC
-	// ConsoleLog is the absolute path of a file to which the output of the serial console is appended. Its folder must
+	// ConsoleLog is the absolute path of a file to which the output of the serial console is appended. Its directory must
 	// exist. Empty means no log.
 	ConsoleLog string
 }
@@ -65,7 +65,7 @@ type Identity struct {
 	Asset        string // the chassis asset tag, which is the instance id
 }
 
-// Boot says what a machine boots.
+// Boot says what a VM boots.
 type Boot struct {
 	// Kernel, if set, is booted directly with Initrd and Cmdline, without firmware or boot loader. The paths are absolute.
 	Kernel  string
@@ -78,7 +78,7 @@ type Boot struct {
 // Format is the format of a disk file.
 type Format string
 
-// The formats that machines run from. Package image converts others.
+// The formats that VMs run from. Package image converts others.
 const (
 	Raw   Format = "raw"
 	QCOW2 Format = "qcow2"
@@ -86,7 +86,7 @@ const (
 
 // Disk is a virtio block device. Its content is in a file or on an NBD server.
 type Disk struct {
-	// Serial identifies the disk in the machine and to the guest (/dev/disk/by-id/virtio-SERIAL). It has 1 to 20
+	// Serial identifies the disk in the VM and to the guest (/dev/disk/by-id/virtio-SERIAL). It has 1 to 20
 	// characters of [A-Za-z0-9_-].
 	Serial string
 	// Path is the absolute path of the file, unless NBD is set.
@@ -98,19 +98,19 @@ type Disk struct {
 	// Layers are the frozen QCOW2 files of this disk between Path and Backing, from the top down.
 	Layers []string
 	// Through, unless it is empty, is the socket of an NBD server through which Path and Layers are opened, as exports with
-	// those names. Each write of the guest is flushed. If the server fails, the machine is paused, as described at NBD.
+	// those names. Each write of the guest is flushed. If the server fails, the VM is paused, as described at NBD.
 	Through string
 	// Key encrypts Path and Layers with LUKS, unless it is empty. No other disk of the host may then have the same serial.
 	Key Key
-	// Backing is the backing file of a QCOW2 file. Several machines may share it, so its owner and security label are not
+	// Backing is the backing file of a QCOW2 file. Several VMs may share it, so its owner and security label are not
 	// changed, and the emulator's user must be able to read it. It must have no backing file itself; the driver does not
 	// look for one.
 	Backing *Backing
 	// ReadOnly makes the disk read-only for the guest.
 	ReadOnly bool
-	// Shareable lets several machines write to a raw file.
+	// Shareable lets several VMs write to a raw file.
 	Shareable bool
-	// Base marks a file that several machines share. It is read-only, and its owner and security label are not changed.
+	// Base marks a file that several VMs share. It is read-only, and its owner and security label are not changed.
 	Base bool
 	// Limits are the throughput limits. Zero means unlimited.
 	Limits Limits
@@ -126,12 +126,12 @@ func (Key) String() string { return "***" }
 type Backing struct {
 	Path   string // absolute path
 	Format Format
-	// Export, unless it is empty, says that Path is the socket of an NBD server, and names a raw export of it. A machine that
+	// Export, unless it is empty, says that Path is the socket of an NBD server, and names a raw export of it. A VM that
 	// cannot read it is paused, as described at NBD.
 	Export string
 }
 
-// NBD is an export of an NBD server. If the server fails, the machine is paused (ReasonIOError), so that no data is lost.
+// NBD is an export of an NBD server. If the server fails, the VM is paused (ReasonIOError), so that no data is lost.
 // The agent resumes it when the server is back.
 type NBD struct {
 	// Socket is the absolute path of a UNIX socket. If it is empty, Host and Port are used.
@@ -147,12 +147,12 @@ type Limits struct {
 	Bytes uint64 // bytes per second
 }
 
-// NIC is a virtio network interface on a tap device. When the machine is started, the tap must be in the network namespace
+// NIC is a virtio network interface on a tap device. When the VM is started, the tap must be in the network namespace
 // of the host (that of the daemon). It may be moved to another one afterwards.
 type NIC struct {
 	// Tap is the name of the tap device, at most 15 characters.
 	Tap string
-	// MAC is the MAC address of the guest. It identifies the interface in the machine.
+	// MAC is the MAC address of the guest. It identifies the interface in the VM.
 	MAC string
 	// MTU is the MTU that the guest is told. 0 means none.
 	MTU int
@@ -234,7 +234,7 @@ func (s *Spec) Validate() error {
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return fmt.Errorf("%w: machine %q: %w", ErrInvalid, s.Name, err)
+		return fmt.Errorf("%w: VM %q: %w", ErrInvalid, s.Name, err)
 	}
 	return nil
 }

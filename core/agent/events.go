@@ -83,7 +83,7 @@ func (a *Agent) followVMs(ctx context.Context) {
 				controller.Sleep(ctx, time.Second)
 			}
 		case hypervisor.EventState, hypervisor.EventUndefined:
-			a.enqueueVM(ev.Machine, false)
+			a.enqueueVM(ev.VM, false)
 		}
 	}
 }

@@ -9,11 +9,11 @@
 //   - A guarded process does not run after the deadline, even if the server or the keeper is killed, stopped or starved.
 //   - Only a keeper continues a process, so that cannot happen after the deadline either.
 //   - A server that restarts before the deadline finds its keeper, and the processes notice nothing.
-//   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and goes on while the machine sleeps.
+//   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and goes on while the VM sleeps.
 //
 // # Dependencies
 //
-// The package knows no machines and no store. It needs Linux, and the right to signal the processes.
+// The package knows no VMs and no store. It needs Linux, and the right to signal the processes.
 package fence
 
 import (
@@ -39,7 +39,7 @@ var ErrExpired = errors.New("fence: the lease has ended")
 // callLimit is how long the keeper may take to answer.
 const callLimit = 5 * time.Second
 
-// Now returns the time since the boot of this machine.
+// Now returns the time since the boot of this host.
 func Now() time.Duration {
 	var t unix.Timespec
 	_ = unix.ClockGettime(unix.CLOCK_BOOTTIME, &t) // fails only for unknown clocks
@@ -48,16 +48,18 @@ func Now() time.Duration {
 
 // Fence is the server's side. It starts the keeper when the first process is guarded. It is safe for concurrent use.
 type Fence struct {
-	folder  string
-	command []string
+	directory string
+	command   []string
 
 	mu       sync.Mutex
 	deadline time.Duration
 	child    *exec.Cmd // the last keeper that this process has started
 }
 
-// New returns a Fence whose deadline has passed. The keeper's socket is in folder; command is a program that calls Keep.
-func New(folder string, command ...string) *Fence { return &Fence{folder: folder, command: command} }
+// New returns a Fence whose deadline has passed. The keeper's socket is in directory; command is a program that calls Keep.
+func New(directory string, command ...string) *Fence {
+	return &Fence{directory: directory, command: command}
+}
 
 // Extend sets the deadline, on the clock of Now. It does not continue processes that were stopped.
 func (f *Fence) Extend(ctx context.Context, deadline time.Duration) error {
@@ -103,11 +105,11 @@ func (f *Fence) dial(ctx context.Context, start bool) (net.Conn, error) {
 		return nil, ErrExpired
 	}
 	if start {
-		if err := os.MkdirAll(f.folder, 0o700); err != nil {
+		if err := os.MkdirAll(f.directory, 0o700); err != nil {
 			return nil, err
 		}
 	}
-	dir, err := os.Open(f.folder)
+	dir, err := os.Open(f.directory)
 	if err != nil {
 		return nil, err
 	}

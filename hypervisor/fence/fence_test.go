@@ -57,7 +57,7 @@ func awaitStop(t *testing.T, pid int) {
 func TestStopsAtTheDeadlineThoughTheKeeperHangs(t *testing.T) {
 	f, pid := guarded(t)
 	deadline := Now() + 4*time.Second
-	must(t, New(f.folder).Extend(t.Context(), deadline)) // as after a restart of the server
+	must(t, New(f.directory).Extend(t.Context(), deadline)) // as after a restart of the server
 	must(t, f.child.Process.Signal(syscall.SIGSTOP))
 	awaitStop(t, pid)
 	late := Now() - deadline

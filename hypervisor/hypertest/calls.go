@@ -38,7 +38,7 @@ func (s *Suite) testDefine(t *testing.T) {
 	_, err = m.d.Get(m.ctx(), m.spec.Name)
 	m.refuse("get after undefine", err, hypervisor.ErrNotFound)
 	for {
-		if e := m.event("event of undefine"); e.Kind == hypervisor.EventUndefined && e.Machine == m.spec.Name {
+		if e := m.event("event of undefine"); e.Kind == hypervisor.EventUndefined && e.VM == m.spec.Name {
 			break
 		}
 	}
@@ -79,7 +79,7 @@ func (s *Suite) testOwners(t *testing.T) {
 	}
 }
 
-// testCalls tests calls for a machine that does not exist or is off. Each must fail or succeed without effect, as Driver
+// testCalls tests calls for a VM that does not exist or is off. Each must fail or succeed without effect, as Driver
 // says.
 func (s *Suite) testCalls(t *testing.T) {
 	m := s.start(t)
@@ -101,10 +101,10 @@ func (s *Suite) testCalls(t *testing.T) {
 	for what, err := range map[string]error{
 		"resume": m.d.Resume(m.ctx(), name), "pause": m.d.Pause(m.ctx(), name), "reboot": m.d.Reboot(m.ctx(), name, time.Second), "stats": stats,
 	} {
-		m.refuse(what+" of a machine that is off", err, hypervisor.ErrState)
+		m.refuse(what+" of a VM that is off", err, hypervisor.ErrState)
 	}
-	m.check("stop of a machine that is off", m.d.Stop(m.ctx(), name, time.Second))
-	m.check("destroy of a machine that is off", m.d.Destroy(m.ctx(), name))
+	m.check("stop of a VM that is off", m.d.Stop(m.ctx(), name, time.Second))
+	m.check("destroy of a VM that is off", m.d.Destroy(m.ctx(), name))
 	m.check("detach no disk", m.d.DetachDisk(m.ctx(), name, "none"))
 	m.check("detach no interface", m.d.DetachNIC(m.ctx(), name, "02:00:00:00:00:01"))
 	m.refuse("limit no disk", m.d.LimitDisk(m.ctx(), name, "none", hypervisor.Limits{}), hypervisor.ErrNotFound)
@@ -163,7 +163,7 @@ func (s *Suite) testPower(t *testing.T) {
 	m.await(hypervisor.StatePaused, hypervisor.ReasonUser)
 	m.check("start again", m.d.Start(m.ctx(), name))
 	m.want(hypervisor.StatePaused)
-	m.refuse("undefine a machine that is on", m.d.Undefine(m.ctx(), name), hypervisor.ErrState)
+	m.refuse("undefine a VM that is on", m.d.Undefine(m.ctx(), name), hypervisor.ErrState)
 
 	m.check("resume", m.d.Resume(m.ctx(), name))
 	m.await(hypervisor.StateRunning)
@@ -171,14 +171,14 @@ func (s *Suite) testPower(t *testing.T) {
 	m.want(hypervisor.StateRunning)
 	_, err := m.d.Stats(m.ctx(), name)
 	m.check("stats", err)
-	m.check("start a running machine", m.d.Start(m.ctx(), name))
+	m.check("start a running VM", m.d.Start(m.ctx(), name))
 	m.want(hypervisor.StateRunning)
 	m.check("pause", m.d.Pause(m.ctx(), name))
 	m.await(hypervisor.StatePaused)
 	m.check("pause again", m.d.Pause(m.ctx(), name))
 	m.want(hypervisor.StatePaused)
 
-	// Another driver of the same owner takes over the running machine.
+	// Another driver of the same owner takes over the running VM.
 	m.check("define while on", m.d.Define(m.ctx(), m.spec))
 	m.want(hypervisor.StatePaused)
 	m.check("destroy", m.d.Destroy(m.ctx(), name))
@@ -187,11 +187,11 @@ func (s *Suite) testPower(t *testing.T) {
 	m.want(hypervisor.StateOff, hypervisor.ReasonDestroyed)
 
 	m.check("start once more", m.d.Start(m.ctx(), name))
-	m.check("stop a paused machine", m.d.Stop(m.ctx(), name, s.Patience))
+	m.check("stop a paused VM", m.d.Stop(m.ctx(), name, s.Timeout))
 	m.want(hypervisor.StateOff)
 }
 
-// testConcurrent makes many calls at once. All must succeed, and the machine must have the state of the last call.
+// testConcurrent makes many calls at once. All must succeed, and the VM must have the state of the last call.
 func (s *Suite) testConcurrent(t *testing.T) {
 	m := s.start(t)
 	m.check("define", m.d.Define(m.ctx(), m.spec))
@@ -222,7 +222,7 @@ func (s *Suite) testConcurrent(t *testing.T) {
 	m.want(hypervisor.StateOff)
 }
 
-// testDevicesOff attaches and detaches devices while the machine is off.
+// testDevicesOff attaches and detaches devices while the VM is off.
 func (s *Suite) testDevicesOff(t *testing.T) {
 	m := s.start(t)
 	name := m.spec.Name
@@ -235,7 +235,7 @@ func (s *Suite) testDevicesOff(t *testing.T) {
 	other.Path += ".other"
 	m.refuse("attach another disk of the same serial", m.d.AttachDisk(m.ctx(), name, &other), hypervisor.ErrInvalid)
 	m.check("limit disk", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 100}))
-	m.refuse("resize disk of a machine that is off", m.d.ResizeDisk(m.ctx(), name, serial, 64<<20), hypervisor.ErrState)
+	m.refuse("resize disk of a VM that is off", m.d.ResizeDisk(m.ctx(), name, serial, 64<<20), hypervisor.ErrState)
 	m.check("detach disk", m.d.DetachDisk(m.ctx(), name, serial))
 	m.check("detach disk again", m.d.DetachDisk(m.ctx(), name, serial))
 	m.refuse("limit the disk that is gone", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 100}), hypervisor.ErrNotFound)

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// testGuest tests all operations on a machine with a running guest.
+// testGuest tests all operations on a VM with a running guest.
 func (s *Suite) testGuest(t *testing.T) {
 	t.Parallel()
 	m := s.start(t)
@@ -23,11 +23,11 @@ func (s *Suite) testGuest(t *testing.T) {
 	log, err := hypervisor.TailConsole(m.spec.ConsoleLog, 1<<16)
 	m.check("console log", err)
 	if len(log) > 0 {
-		t.Fatalf("a machine that was not resumed wrote %q", log)
+		t.Fatalf("a VM that was not resumed wrote %q", log)
 	}
 	m.check("resume", m.d.Resume(m.ctx(), name))
 	m.await(hypervisor.StateRunning)
-	c.wait(s.Ready, s.Patience)
+	c.wait(s.Ready, s.Timeout)
 	stats, err := m.d.Stats(m.ctx(), name)
 	m.check("stats", err)
 	t.Logf("start %v, up %v, %v of CPU, RSS %d MiB", started.Round(time.Millisecond), time.Since(begin).Round(time.Millisecond),
@@ -42,48 +42,48 @@ func (s *Suite) testGuest(t *testing.T) {
 	// Opening a second console closes the first. The log has the output of both.
 	c2 := m.console()
 	c2.typeLine("echo se''cond")
-	c2.wait("second", s.Patience)
+	c2.wait("second", s.Timeout)
 	log, err = hypervisor.TailConsole(m.spec.ConsoleLog, 1<<16)
 	m.check("console log", err)
 	if !bytes.Contains(log, []byte(s.Ready)) || !bytes.Contains(log, []byte("second")) {
 		t.Fatalf("console log: %q", log)
 	}
 
-	// Another driver of the same owner, as after a restart of the server, finds the machine and can control it.
+	// Another driver of the same owner, as after a restart of the server, finds the VM and can control it.
 	c2.forget()
-	m.check("reboot", m.d.Reboot(m.ctx(), name, s.Patience))
+	m.check("reboot", m.d.Reboot(m.ctx(), name, s.Timeout))
 	m.awaitKind(hypervisor.EventReboot, "")
-	c2.wait(s.Ready, s.Patience)
+	c2.wait(s.Ready, s.Timeout)
 	m.want(hypervisor.StateRunning)
 
-	m.check("stop", m.d.Stop(m.ctx(), name, s.Patience))
+	m.check("stop", m.d.Stop(m.ctx(), name, s.Timeout))
 	m.await(hypervisor.StateOff, hypervisor.ReasonGuest)
 	m.want(hypervisor.StateOff, hypervisor.ReasonGuest)
 	_, err = m.d.Console(m.ctx(), name)
-	m.refuse("console of a machine that is off", err, hypervisor.ErrState)
+	m.refuse("console of a VM that is off", err, hypervisor.ErrState)
 
 	// The guest shuts down on its own.
 	m.check("start", m.d.Start(m.ctx(), name))
 	c = m.console()
 	m.check("resume", m.d.Resume(m.ctx(), name))
-	c.wait(s.Ready, s.Patience)
+	c.wait(s.Ready, s.Timeout)
 	c.typeLine("poweroff -f")
 	m.await(hypervisor.StateOff, hypervisor.ReasonGuest)
 	m.want(hypervisor.StateOff, hypervisor.ReasonGuest)
 }
 
-func (s *Suite) identity(m *machine, c *consoleReader) {
+func (s *Suite) identity(m *testVM, c *consoleReader) {
 	for file, want := range map[string]string{
 		"product_uuid": m.spec.UUID, "sys_vendor": m.spec.Identity.Manufacturer, "product_name": m.spec.Identity.Product,
 		"product_serial": m.spec.UUID, "chassis_asset_tag": m.spec.Identity.Asset,
 	} {
 		c.typeLine("echo ''" + file + "=$(cat /sys/class/dmi/id/" + file + ")")
-		c.wait(file+"="+want, s.Patience)
+		c.wait(file+"="+want, s.Timeout)
 	}
 }
 
 // devices attaches and detaches a disk and a network interface while the guest runs.
-func (s *Suite) devices(m *machine, c *consoleReader) {
+func (s *Suite) devices(m *testVM, c *consoleReader) {
 	name := m.spec.Name
 	if s.Disk != nil {
 		serial := fmt.Sprintf("vol%017x", rand.Uint64()>>4)
@@ -93,23 +93,23 @@ func (s *Suite) devices(m *machine, c *consoleReader) {
 		// The guest must find the disk by its serial, see the right size, and be able to write and read it.
 		find := `d=$(for b in /sys/block/vd*; do [ "$(cat $b/serial)" = ` + serial + ` ] && echo ${b##*/}; done); `
 		c.typeLine("d=; while [ -z \"$d\" ]; do " + find + "sleep 0.1; done; echo size=$(cat /sys/block/$d/size)") // it takes a moment
-		c.wait("size=32768", s.Patience)
+		c.wait("size=32768", s.Timeout)
 		m.check("limit disk", m.d.LimitDisk(m.ctx(), name, serial, hypervisor.Limits{IOPS: 1000, Bytes: 100 << 20}))
 		m.check("resize disk", m.d.ResizeDisk(m.ctx(), name, serial, 32<<20))
 		c.typeLine("until [ $(cat /sys/block/$d/size) = 65536 ]; do sleep 0.1; done; echo size=$(cat /sys/block/$d/size)")
-		c.wait("size=65536", s.Patience)
+		c.wait("size=65536", s.Timeout)
 		m.check("detach disk", m.d.DetachDisk(m.ctx(), name, serial))
 		m.awaitKind(hypervisor.EventDiskDetached, serial)
 		m.check("detach disk again", m.d.DetachDisk(m.ctx(), name, serial))
 		c.typeLine(find + "echo gone=[$d]")
-		c.wait("gone=[]", s.Patience)
+		c.wait("gone=[]", s.Timeout)
 	}
 	if s.NIC != nil {
 		nic := s.NIC(m.t)
 		m.check("attach interface", m.d.AttachNIC(m.ctx(), name, nic))
 		m.check("attach interface again", m.d.AttachNIC(m.ctx(), name, nic))
 		c.typeLine("sleep 1; echo mac=$(cat /sys/class/net/eth*/address)")
-		c.wait("mac="+nic.MAC, s.Patience)
+		c.wait("mac="+nic.MAC, s.Timeout)
 		m.check("detach interface", m.d.DetachNIC(m.ctx(), name, nic.MAC))
 		m.awaitKind(hypervisor.EventNICDetached, nic.MAC)
 		m.check("detach interface again", m.d.DetachNIC(m.ctx(), name, nic.MAC))
@@ -128,19 +128,19 @@ func (s *Suite) testUnwilling(t *testing.T) {
 		m.check("start", m.d.Start(m.ctx(), name))
 		c := m.console()
 		m.check("resume", m.d.Resume(m.ctx(), name))
-		c.wait(s.Ready, s.Patience)
+		c.wait(s.Ready, s.Timeout)
 		return c
 	}
 	c := run()
 	c.typeLine("killall acpid; echo de''af")
-	c.wait("deaf", s.Patience)
+	c.wait("deaf", s.Timeout)
 	c.forget()
 	begin := time.Now()
 	m.check("reboot", m.d.Reboot(m.ctx(), name, time.Second))
 	if d := time.Since(begin); d < time.Second {
 		t.Errorf("reset after %v, before grace was over", d)
 	}
-	c.wait(s.Ready, s.Patience)
+	c.wait(s.Ready, s.Timeout)
 	// The reset must not leave a pending reboot: a guest that shuts down now must stay off.
 	c.typeLine("poweroff -f")
 	m.await(hypervisor.StateOff, hypervisor.ReasonGuest)
@@ -149,7 +149,7 @@ func (s *Suite) testUnwilling(t *testing.T) {
 
 	c = run()
 	c.typeLine("killall acpid; echo de''af")
-	c.wait("deaf", s.Patience)
+	c.wait("deaf", s.Timeout)
 	m.check("stop", m.d.Stop(m.ctx(), name, time.Second))
 	m.await(hypervisor.StateOff, hypervisor.ReasonDestroyed)
 	m.want(hypervisor.StateOff, hypervisor.ReasonDestroyed)

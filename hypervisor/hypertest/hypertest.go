@@ -1,5 +1,5 @@
 // Package hypertest contains the tests that every driver of package hypervisor must pass. It uses only the interface and
-// machines that the driver's own test describes.
+// VMs that the driver's own test describes.
 package hypertest
 
 import (
@@ -22,16 +22,16 @@ import (
 type Suite struct {
 	// Open returns a driver for the given owner. The suite closes it.
 	Open func(t *testing.T, owner string) hypervisor.Driver
-	// Spec describes a small machine with a console log in dir. If Guests is true, the guest must write Ready to its
+	// Spec describes a small VM with a console log in dir. If Guests is true, the guest must write Ready to its
 	// console when it has booted, then run the commands that it reads there, and shut down when the power button is
 	// pressed.
 	Spec  func(t *testing.T, name, dir string) *hypervisor.Spec
 	Ready string
-	// Guests says that machines execute guests. If it is false, only the calls are tested.
+	// Guests says that VMs execute guests. If it is false, only the calls are tested.
 	Guests bool
-	// Patience is how long a guest may take to boot or to shut down.
-	Patience time.Duration
-	// Kill kills the emulator of a running machine. It is nil if the driver has no emulator.
+	// Timeout is how long a guest may take to boot or to shut down.
+	Timeout time.Duration
+	// Kill kills the emulator of a running VM. It is nil if the driver has no emulator.
 	Kill func(t *testing.T, name string)
 	// Disk makes a disk with the given serial and size. It is nil if the driver cannot attach disks.
 	Disk func(t *testing.T, dir, serial string, size int64) *hypervisor.Disk
@@ -41,8 +41,8 @@ type Suite struct {
 
 // Run runs all tests.
 func (s *Suite) Run(t *testing.T) {
-	if s.Patience == 0 {
-		s.Patience = time.Minute
+	if s.Timeout == 0 {
+		s.Timeout = time.Minute
 	}
 	t.Run("Define", s.testDefine)
 	t.Run("Owners", s.testOwners)
@@ -59,8 +59,8 @@ func (s *Suite) Run(t *testing.T) {
 	}
 }
 
-// machine is a machine in a test, with a driver of its own.
-type machine struct {
+// testVM is a VM in a test, with a driver of its own.
+type testVM struct {
 	t      *testing.T
 	s      *Suite
 	d      hypervisor.Driver
@@ -74,14 +74,14 @@ func (s *Suite) owner(t *testing.T) string {
 	return fmt.Sprintf("test-%s-%08x", strings.ReplaceAll(t.Name(), "/", "."), rand.Uint32())
 }
 
-// start returns a driver and the description of a machine. It removes both when the test ends.
-func (s *Suite) start(t *testing.T) *machine {
+// start returns a driver and the description of a VM. It removes both when the test ends.
+func (s *Suite) start(t *testing.T) *testVM {
 	t.Helper()
-	m := &machine{t: t, s: s, dir: shortDir(t)}
+	m := &testVM{t: t, s: s, dir: shortDir(t)}
 	m.d = s.Open(t, s.owner(t))
 	m.spec = s.Spec(t, fmt.Sprintf("hypertest-%08x", rand.Uint32()), m.dir)
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), s.Patience)
+		ctx, cancel := context.WithTimeout(context.Background(), s.Timeout)
 		defer cancel()
 		if err := m.d.Destroy(ctx, m.spec.Name); err != nil {
 			t.Errorf("clean up: %v", err)
@@ -101,7 +101,7 @@ func (s *Suite) start(t *testing.T) *machine {
 	return m
 }
 
-// shortDir returns a temporary folder that other users may traverse, unlike that of t.TempDir: the emulator runs as
+// shortDir returns a temporary directory that other users may traverse, unlike that of t.TempDir: the emulator runs as
 // another user.
 func shortDir(t *testing.T) string {
 	t.Helper()
@@ -113,27 +113,27 @@ func shortDir(t *testing.T) string {
 	return dir
 }
 
-func (m *machine) ctx() context.Context {
-	ctx, cancel := context.WithTimeout(m.t.Context(), m.s.Patience)
+func (m *testVM) ctx() context.Context {
+	ctx, cancel := context.WithTimeout(m.t.Context(), m.s.Timeout)
 	m.t.Cleanup(cancel)
 	return ctx
 }
 
-func (m *machine) check(what string, err error) {
+func (m *testVM) check(what string, err error) {
 	m.t.Helper()
 	if err != nil {
 		m.t.Fatalf("%s: %v", what, err)
 	}
 }
 
-func (m *machine) refuse(what string, err, want error) {
+func (m *testVM) refuse(what string, err, want error) {
 	m.t.Helper()
 	if !errors.Is(err, want) {
 		m.t.Fatalf("%s: error %v, want %v", what, err, want)
 	}
 }
 
-func (m *machine) want(state hypervisor.State, reasons ...hypervisor.Reason) {
+func (m *testVM) want(state hypervisor.State, reasons ...hypervisor.Reason) {
 	m.t.Helper()
 	got, err := m.d.Get(m.ctx(), m.spec.Name)
 	m.check("get", err)
@@ -148,7 +148,7 @@ func (m *machine) want(state hypervisor.State, reasons ...hypervisor.Reason) {
 	}
 }
 
-func (m *machine) compare(what string, gotState hypervisor.State, gotReason hypervisor.Reason, state hypervisor.State, reasons []hypervisor.Reason) {
+func (m *testVM) compare(what string, gotState hypervisor.State, gotReason hypervisor.Reason, state hypervisor.State, reasons []hypervisor.Reason) {
 	m.t.Helper()
 	ok := len(reasons) == 0
 	for _, r := range reasons {
@@ -159,7 +159,7 @@ func (m *machine) compare(what string, gotState hypervisor.State, gotReason hype
 	}
 }
 
-func (m *machine) event(what string) hypervisor.Event {
+func (m *testVM) event(what string) hypervisor.Event {
 	m.t.Helper()
 	select {
 	case e, ok := <-m.events:
@@ -173,15 +173,15 @@ func (m *machine) event(what string) hypervisor.Event {
 			}
 		}
 		return e
-	case <-time.After(m.s.Patience):
+	case <-time.After(m.s.Timeout):
 		m.t.Fatalf("%s: no event", what)
 	}
 	panic("unreachable")
 }
 
-// await ignores events until the machine has the given state. If the driver subscribes only now, await reads the state
+// await ignores events until the VM has the given state. If the driver subscribes only now, await reads the state
 // from the driver.
-func (m *machine) await(state hypervisor.State, reasons ...hypervisor.Reason) {
+func (m *testVM) await(state hypervisor.State, reasons ...hypervisor.Reason) {
 	m.t.Helper()
 	for {
 		e := m.event("event of state " + state.String())
@@ -191,17 +191,17 @@ func (m *machine) await(state hypervisor.State, reasons ...hypervisor.Reason) {
 				return
 			}
 		}
-		if e.Kind == hypervisor.EventState && e.Machine == m.spec.Name && e.State == state {
+		if e.Kind == hypervisor.EventState && e.VM == m.spec.Name && e.State == state {
 			m.compare("event", e.State, e.Reason, state, reasons)
 			return
 		}
 	}
 }
 
-func (m *machine) awaitKind(kind hypervisor.EventKind, device string) {
+func (m *testVM) awaitKind(kind hypervisor.EventKind, device string) {
 	m.t.Helper()
 	for {
-		if e := m.event("event of a device"); e.Kind == kind && e.Machine == m.spec.Name && e.Device == device {
+		if e := m.event("event of a device"); e.Kind == kind && e.VM == m.spec.Name && e.Device == device {
 			return
 		}
 	}
@@ -215,7 +215,7 @@ type consoleReader struct {
 	text bytes.Buffer
 }
 
-func (m *machine) console() *consoleReader {
+func (m *testVM) console() *consoleReader {
 	m.t.Helper()
 	rw, err := m.d.Console(m.t.Context(), m.spec.Name)
 	m.check("console", err)
@@ -235,9 +235,9 @@ func (m *machine) console() *consoleReader {
 	return c
 }
 
-func (c *consoleReader) wait(text string, patience time.Duration) {
+func (c *consoleReader) wait(text string, timeout time.Duration) {
 	c.t.Helper()
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(50 * time.Millisecond) {
 		c.mu.Lock()
 		found := bytes.Contains(c.text.Bytes(), []byte(text))
 		c.mu.Unlock()

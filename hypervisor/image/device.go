@@ -36,7 +36,7 @@ const (
 	nbdFlush      = 3
 )
 
-// Open opens a disk, for writing unless it is ReadOnly. It fails if a machine writes to one of its files. The device
+// Open opens a disk, for writing unless it is ReadOnly. It fails if a VM writes to one of its files. The device
 // fails once ctx is done.
 func Open(ctx context.Context, d *hypervisor.Disk) (*Device, error) {
 	dir, err := os.MkdirTemp("", "nbd") // not beside the disk: the path of a socket has at most 107 bytes

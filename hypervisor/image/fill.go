@@ -15,7 +15,7 @@ const (
 	syncEvery = 32 << 20
 )
 
-// Fill makes a disk of one layer, which no machine uses, independent of its backing file. blocks yields the numbers of that
+// Fill makes a disk of one layer, which no VM uses, independent of its backing file. blocks yields the numbers of that
 // file's blocks with data, and read returns one; blockSize is a multiple of 64 KiB. Fill writes only what the layer does not
 // cover. So the disk reads the same at every moment, and a second call goes on where the first has ended.
 func Fill(ctx context.Context, d *hypervisor.Disk, blockSize int64, blocks iter.Seq2[int64, error], read func(block int64) ([]byte, error)) (err error) {

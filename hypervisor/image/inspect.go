@@ -31,7 +31,7 @@ const MaxImageSize = 16 << 40
 // Format is the format of a disk file.
 type Format string
 
-// The supported formats. Machines run from the first two.
+// The supported formats. VMs run from the first two.
 const (
 	Raw   Format = "raw"
 	QCOW2 Format = "qcow2"

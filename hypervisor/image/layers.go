@@ -87,7 +87,7 @@ func LayerSize(path string) (int64, error) {
 	return int64(binary.BigEndian.Uint64(head[24:])), nil
 }
 
-// GrowLayer grows a disk that no machine uses to size bytes. It refuses to shrink it.
+// GrowLayer grows a disk that no VM uses to size bytes. It refuses to shrink it.
 func GrowLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	t := newTool(d.Key)
 	if err := t.qemuImg(ctx, "resize", "-q", t.disk(d, d.Path), strconv.FormatInt(size, 10)); err != nil {
@@ -96,7 +96,7 @@ func GrowLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	return syncFile(d.Path)
 }
 
-// MergeLayer copies the second lowest of d.Layers into the lowest; the caller may then remove it. No machine may use the
+// MergeLayer copies the second lowest of d.Layers into the lowest; the caller may then remove it. No VM may use the
 // disk. If MergeLayer is interrupted, the disk reads as before.
 func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	files := append([]string{d.Path}, d.Layers...)

@@ -56,7 +56,7 @@ func Pack(ctx context.Context, from string, have Format, to string, want Format)
 	return t.qemuImg(ctx, append(args, t.standalone(from, have), t.command.Output(to))...)
 }
 
-// atomically calls make with a temporary name in the same folder, syncs the file, renames it to path and syncs the folder.
+// atomically calls make with a temporary name in the same directory, syncs the file, renames it to path and syncs the directory.
 func atomically(path string, make func(tmp string) error) error {
 	f, err := os.CreateTemp(filepath.Dir(path), ".tmp-*-"+filepath.Base(path))
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Console opens the serial console of a machine; see hypervisor.Driver.
+// Console opens the serial console of a VM; see hypervisor.Driver.
 func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, error) {
 	path := ""
 	err := d.on(ctx, "console", name, func(l *lv.Libvirt, dom lv.Domain) error {
@@ -23,7 +23,7 @@ func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, 
 			return err
 		}
 		if v.now == nil {
-			return fmt.Errorf("%w: the machine is off", hypervisor.ErrState)
+			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}
 		for _, s := range v.now.Devices.Serials {
 			if s.Source != nil && s.Source.Pty != nil {
@@ -36,7 +36,7 @@ func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, 
 			}
 		}
 		if path == "" {
-			return fmt.Errorf("%w: the machine has no serial console", hypervisor.ErrUnsupported)
+			return fmt.Errorf("%w: the VM has no serial console", hypervisor.ErrUnsupported)
 		}
 		return nil
 	})
@@ -68,7 +68,7 @@ func (d *Driver) Console(ctx context.Context, name string) (io.ReadWriteCloser, 
 	return c, nil
 }
 
-// console is the open pseudo-terminal of a machine's serial console.
+// console is the open pseudo-terminal of a VM's serial console.
 type console struct {
 	*os.File
 	once    sync.Once
@@ -76,7 +76,7 @@ type console struct {
 	stop    func() bool
 }
 
-// Read reads the output of the machine. It returns io.EOF when the machine is off.
+// Read reads the output of the VM. It returns io.EOF when the VM is off.
 func (c *console) Read(p []byte) (int, error) {
 	n, err := c.File.Read(p)
 	if errors.Is(err, syscall.EIO) {
@@ -85,7 +85,7 @@ func (c *console) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Close closes the console. The machine is not affected.
+// Close closes the console. The VM is not affected.
 func (c *console) Close() error {
 	var err error
 	c.once.Do(func() {

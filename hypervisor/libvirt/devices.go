@@ -13,18 +13,18 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// unplugPoll is the interval at which a machine is checked for a device that the guest has not released yet. Events cause
+// unplugPoll is the interval at which a VM is checked for a device that the guest has not released yet. Events cause
 // further checks.
 const unplugPoll = 250 * time.Millisecond
 
-// views holds the two descriptions of a machine in libvirt: next for its next start, and now for the present run, which is
-// nil if the machine is off.
+// views holds the two descriptions of a VM in libvirt: next for its next start, and now for the present run, which is
+// nil if the VM is off.
 type views struct {
 	next, now *lx.Domain
 }
 
 func readViews(l *lv.Libvirt, dom lv.Domain) (v views, err error) {
-	m, err := machine(l, dom)
+	m, err := readVM(l, dom)
 	if err != nil {
 		return v, err
 	}
@@ -95,7 +95,7 @@ func (d *Driver) AttachDisk(ctx context.Context, name string, disk *hypervisor.D
 		}
 		if target == "" {
 			if v.now != nil && !hasFreePort(v.now.Devices) {
-				return fmt.Errorf("%w: the machine has no free port", hypervisor.ErrNoCapacity)
+				return fmt.Errorf("%w: the VM has no free port", hypervisor.ErrNoCapacity)
 			}
 			if target, err = freeTarget(v.next, v.now); err != nil {
 				return err
@@ -231,11 +231,11 @@ func (d *Driver) detach(ctx context.Context, op, name string, find func(views) (
 	}
 }
 
-// ResizeDisk grows a disk of a running machine; see hypervisor.Driver.
+// ResizeDisk grows a disk of a running VM; see hypervisor.Driver.
 func (d *Driver) ResizeDisk(ctx context.Context, name, serial string, size int64) error {
 	return d.onDisk(ctx, "resize disk of", name, serial, func(l *lv.Libvirt, dom lv.Domain, v views, target string) error {
 		if v.now == nil {
-			return fmt.Errorf("%w: the machine is off", hypervisor.ErrState)
+			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}
 		_, have, _, err := l.DomainGetBlockInfo(dom, target, 0)
 		if err != nil || have == uint64(size) {

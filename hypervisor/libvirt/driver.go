@@ -24,8 +24,8 @@ const DefaultSocket = "/var/run/libvirt/libvirt-sock"
 type Config struct {
 	// Socket is the daemon's UNIX socket.
 	Socket string
-	// Owner identifies the machines of this driver. It is required. Drivers with different owners can use the same daemon
-	// and do not see each other's machines.
+	// Owner identifies the VMs of this driver. It is required. Drivers with different owners can use the same daemon
+	// and do not see each other's VMs.
 	Owner string
 	// Accel selects how guests are executed. Empty means KVM if it works, and TCG otherwise.
 	Accel hypervisor.Accel
@@ -33,7 +33,7 @@ type Config struct {
 	Connections int
 	// CallLimit is how long a libvirt call may take before its connection is closed.
 	CallLimit time.Duration
-	// SparePorts is how many devices can be attached to a running machine.
+	// SparePorts is how many devices can be attached to a running VM.
 	SparePorts int
 	// TranslationCache is the size of TCG's code cache in MiB. For a small guest, it is the largest part of the emulator's
 	// memory.
@@ -82,7 +82,7 @@ type Driver struct {
 	mu struct {
 		sync.Mutex
 		owned    map[lv.UUID]string   // domain -> its owner; "" for domains without one
-		mine     map[string]lv.Domain // name -> domain, for this owner's machines
+		mine     map[string]lv.Domain // name -> domain, for this owner's VMs
 		consoles map[string]*console
 	}
 }
@@ -90,7 +90,7 @@ type Driver struct {
 var _ hypervisor.Driver = (*Driver)(nil)
 
 // Open connects to the daemon and reads the properties of the host. It returns ErrUnavailable if there is no daemon, or if
-// the daemon cannot run machines; the message says which.
+// the daemon cannot run VMs; the message says which.
 func Open(ctx context.Context, cfg Config) (*Driver, error) {
 	cfg, err := cfg.withDefaults()
 	if err != nil {
@@ -108,7 +108,7 @@ func Open(ctx context.Context, cfg Config) (*Driver, error) {
 	return d, nil
 }
 
-// Close closes the watchers and connections and waits until they have ended. The machines keep running.
+// Close closes the watchers and connections and waits until they have ended. The VMs keep running.
 func (d *Driver) Close() error {
 	d.hub.close()
 	d.mu.Lock()
@@ -122,7 +122,7 @@ func (d *Driver) Close() error {
 	return nil
 }
 
-// call calls fn with a connection. It adds the operation and the machine to an error and wraps one of the errors of
+// call calls fn with a connection. It adds the operation and the VM to an error and wraps one of the errors of
 // package hypervisor. After an error fn may still be running, so the caller must not read what fn writes.
 func (d *Driver) call(ctx context.Context, op, name string, fn func(*lv.Libvirt) error) error {
 	if err := d.pool.do(ctx, fn); err != nil {
@@ -134,7 +134,7 @@ func (d *Driver) call(ctx context.Context, op, name string, fn func(*lv.Libvirt)
 	return nil
 }
 
-// on is like call, but also finds the machine's domain and checks its owner. A domain in the cache is used without a
+// on is like call, but also finds the VM's domain and checks its owner. A domain in the cache is used without a
 // look-up by name: the daemon finds it by its UUID, and returns an error if it no longer exists.
 func (d *Driver) on(ctx context.Context, op, name string, fn func(*lv.Libvirt, lv.Domain) error) error {
 	return d.call(ctx, op, name, func(l *lv.Libvirt) error {
@@ -203,7 +203,7 @@ func (d *Driver) forget(dom lv.Domain) {
 	d.mu.Unlock()
 }
 
-// Define defines a machine; see hypervisor.Driver.
+// Define defines a VM; see hypervisor.Driver.
 func (d *Driver) Define(ctx context.Context, s *hypervisor.Spec) error {
 	if err := s.Validate(); err != nil {
 		return fmt.Errorf("define: %w", err)
@@ -227,7 +227,7 @@ func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.D
 		dom, err := d.lookup(l, s.Name)
 		switch {
 		case err == nil && formatUUID(dom.UUID) != s.UUID:
-			return fmt.Errorf("%w: the machine has the UUID %s, not %s", hypervisor.ErrInvalid, formatUUID(dom.UUID), s.UUID)
+			return fmt.Errorf("%w: the VM has the UUID %s, not %s", hypervisor.ErrInvalid, formatUUID(dom.UUID), s.UUID)
 		case err != nil && !isCode(err, lv.ErrNoDomain):
 			return err
 		}
@@ -247,17 +247,17 @@ func (d *Driver) define(ctx context.Context, s *hypervisor.Spec, x *libvirtxml.D
 	})
 }
 
-// Undefine removes the definition of a machine that is off.
+// Undefine removes the definition of a VM that is off.
 func (d *Driver) Undefine(ctx context.Context, name string) error {
 	flags := lv.DomainUndefineManagedSave | lv.DomainUndefineSnapshotsMetadata | lv.DomainUndefineNvram |
 		lv.DomainUndefineCheckpointsMetadata
 	err := d.on(ctx, "undefine", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		m, err := machine(l, dom)
+		m, err := readVM(l, dom)
 		if err != nil {
 			return err
 		}
 		if m.State.On() {
-			return fmt.Errorf("%w: the machine is %s", hypervisor.ErrState, m.State)
+			return fmt.Errorf("%w: the VM is %s", hypervisor.ErrState, m.State)
 		}
 		if err := l.DomainUndefineFlags(dom, flags); err != nil {
 			return err
@@ -273,20 +273,20 @@ func (d *Driver) Undefine(ctx context.Context, name string) error {
 	return nil
 }
 
-// Get returns a machine, or ErrNotFound.
-func (d *Driver) Get(ctx context.Context, name string) (hypervisor.Machine, error) {
-	var m hypervisor.Machine
+// Get returns a VM, or ErrNotFound.
+func (d *Driver) Get(ctx context.Context, name string) (hypervisor.VM, error) {
+	var m hypervisor.VM
 	err := d.on(ctx, "get", name, func(l *lv.Libvirt, dom lv.Domain) (err error) {
-		m, err = machine(l, dom)
+		m, err = readVM(l, dom)
 		return err
 	})
 	if err != nil {
-		return hypervisor.Machine{}, err
+		return hypervisor.VM{}, err
 	}
 	return m, nil
 }
 
-// inactive returns the description for the next start of a machine, and live that of the present run.
+// inactive returns the description for the next start of a VM, and live that of the present run.
 func inactive(l *lv.Libvirt, dom lv.Domain) (*libvirtxml.Domain, error) {
 	return readXML(l, dom, lv.DomainXMLInactive|lv.DomainXMLSecure)
 }
@@ -302,7 +302,7 @@ func readXML(l *lv.Libvirt, dom lv.Domain, flags lv.DomainXMLFlags) (*libvirtxml
 	}
 	var x libvirtxml.Domain
 	if err := x.Unmarshal(text); err != nil {
-		return nil, fmt.Errorf("read the machine's XML: %w", err)
+		return nil, fmt.Errorf("read the VM's XML: %w", err)
 	}
 	return &x, nil
 }

@@ -18,12 +18,12 @@ import (
 // jobPoll is the interval at which a block job is checked.
 const jobPoll = 100 * time.Millisecond
 
-// Disks returns the files of a machine's disks; see hypervisor.Driver.
+// Disks returns the files of a VM's disks; see hypervisor.Driver.
 func (d *Driver) Disks(ctx context.Context, name string) (map[string][]string, error) {
 	all := map[string][]string{}
 	err := d.on(ctx, "list disks of", name, func(l *lv.Libvirt, dom lv.Domain) error {
 		x, err := live(l, dom)
-		if err != nil || x.ID == nil || *x.ID < 0 || x.Devices == nil { // only a machine that is on has an id
+		if err != nil || x.ID == nil || *x.ID < 0 || x.Devices == nil { // only a VM that is on has an id
 			return err
 		}
 		for i := range x.Devices.Disks {
@@ -86,7 +86,7 @@ func (d *Driver) FreezeDisks(ctx context.Context, name string, disks []hyperviso
 			return err
 		}
 		if v.now == nil {
-			return fmt.Errorf("%w: the machine is off", hypervisor.ErrState)
+			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}
 		layers := map[string]*lx.DomainDiskSource{}
 		for i := range disks {

@@ -95,7 +95,7 @@ func TestDriverQEMU(t *testing.T) {
 			}
 			return s
 		},
-		Ready: "ready without a root disk", Guests: true, Patience: 2 * time.Minute, Disk: newDisk,
+		Ready: "ready without a root disk", Guests: true, Timeout: 2 * time.Minute, Disk: newDisk,
 		Kill: func(t *testing.T, name string) {
 			pid, err := os.ReadFile("/run/libvirt/qemu/" + name + ".pid")
 			if err != nil {

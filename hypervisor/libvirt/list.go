@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// List returns all machines of the owner. One call reads the states of all of them. The owner of each machine is read once
+// List returns all VMs of the owner. One call reads the states of all of them. The owner of each VM is read once
 // and then cached.
-func (d *Driver) List(ctx context.Context) ([]hypervisor.Machine, error) {
+func (d *Driver) List(ctx context.Context) ([]hypervisor.VM, error) {
 	var found []lv.DomainStatsRecord
 	err := d.call(ctx, "list", "", func(l *lv.Libvirt) error {
 		records, err := l.ConnectGetAllDomainStats(nil, uint32(lv.DomainStatsState), 0)
@@ -29,18 +29,18 @@ func (d *Driver) List(ctx context.Context) ([]hypervisor.Machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := make([]hypervisor.Machine, 0, len(found))
+	all := make([]hypervisor.VM, 0, len(found))
 	for n, r := range found {
 		if !mine[n] {
 			continue
 		}
-		m := hypervisor.Machine{Name: r.Dom.Name, UUID: formatUUID(r.Dom.UUID)}
+		m := hypervisor.VM{Name: r.Dom.Name, UUID: formatUUID(r.Dom.UUID)}
 		if m.State, m.Reason, err = stateIn(r.Params); err != nil {
 			return nil, fmt.Errorf("list: %s: %w", r.Dom.Name, err)
 		}
 		all = append(all, m)
 	}
-	sortMachines(all)
+	sortVMs(all)
 	return all, nil
 }
 

@@ -20,14 +20,14 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// A saved state is the XML of the running machine, a zero byte, and the emulator's migration stream. The daemon's own save
+// A saved state is the XML of the running VM, a zero byte, and the emulator's migration stream. The daemon's own save
 // files cannot be encrypted, cannot share memory, and belong to one name.
 
 const maxSavedXML = 1 << 20
 
 const savedMemory = "memory-backend=saved"
 
-// Save writes the state of a machine to w; see hypervisor.Driver.
+// Save writes the state of a VM to w; see hypervisor.Driver.
 func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
 	if err := d.pauseForSave(ctx, name); err != nil {
 		return err
@@ -35,7 +35,7 @@ func (d *Driver) Save(ctx context.Context, name string, w io.Writer) error {
 	return d.Migrate(ctx, name, w)
 }
 
-// Migrate writes the state of a machine to w while it runs; see hypervisor.Driver.
+// Migrate writes the state of a VM to w while it runs; see hypervisor.Driver.
 func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 	var text string
 	err := d.on(ctx, "save", name, func(l *lv.Libvirt, dom lv.Domain) error {
@@ -63,14 +63,14 @@ func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 		}
 	}
 	copied := d.migrateTo(ctx, name, w)
-	status, err := d.awaitMigration(context.WithoutCancel(ctx), name) // or it might pause the machine later
+	status, err := d.awaitMigration(context.WithoutCancel(ctx), name) // or it might pause the VM later
 	if err = cmp.Or(copied, err); err == nil && status != "completed" {
 		err = fmt.Errorf("save %s: the migration has %s", name, status)
 	}
 	return err
 }
 
-// pauseForSave pauses a machine. After an interrupted Save, the emulator allows another only once the guest has run again.
+// pauseForSave pauses a VM. After an interrupted Save, the emulator allows another only once the guest has run again.
 func (d *Driver) pauseForSave(ctx context.Context, name string) error {
 	earlier, err := d.awaitMigration(ctx, name)
 	if err == nil && earlier != "" {
@@ -111,7 +111,7 @@ func (d *Driver) migrateTo(ctx context.Context, name string, w io.Writer) error 
 	return d.transfer(ctx, conn, w, conn)
 }
 
-// Restore starts a machine from a saved state; see hypervisor.Driver.
+// Restore starts a VM from a saved state; see hypervisor.Driver.
 func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) error {
 	if err := s.Validate(); err != nil {
 		return fmt.Errorf("restore: %w", err)
@@ -133,7 +133,7 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 	}
 	memory := memoryArguments(s, "off")
 	if had := saved.QEMUCommandline; memory == nil && had != nil && slices.Contains(had.Args, lx.DomainQEMUCommandlineArg{Value: savedMemory}) {
-		// The machine began with a memory file. The state has all of its memory, under that name.
+		// The VM began with a memory file. The state has all of its memory, under that name.
 		memory = []string{"-object", fmt.Sprintf("memory-backend-ram,id=saved,size=%d", s.Memory), "-machine", savedMemory}
 	}
 	x.QEMUCommandline = commandLine(append(memory, "-incoming", "defer")...) // for this run only
@@ -190,11 +190,11 @@ func readSaved(state *bufio.Reader) (*lx.Domain, error) {
 	return saved, saved.Unmarshal(string(text[:len(text)-1]))
 }
 
-// arrangeAsSaved gives x the devices of a saved machine, at the same addresses.
+// arrangeAsSaved gives x the devices of a saved VM, at the same addresses.
 func arrangeAsSaved(x, saved *lx.Domain) error {
 	have, had := x.Devices, saved.Devices
 	if saved.OS == nil || had == nil || len(have.Disks) != len(had.Disks) {
-		return errors.New("the machine had other disks")
+		return errors.New("the VM had other disks")
 	}
 	x.OS.Type = saved.OS.Type // with the version of the board
 	have.Controllers, have.RNGs, have.MemBalloon, have.Videos = had.Controllers, had.RNGs, had.MemBalloon, had.Videos

@@ -36,14 +36,14 @@ func (d *Driver) monitor(ctx context.Context, name, command string, arguments ob
 	if err != nil {
 		return err
 	}
-	answer := struct {
+	response := struct {
 		Return any
 		Error  *struct{ Desc string }
 	}{Return: result}
-	if err := json.Unmarshal([]byte(text), &answer); err != nil || answer.Error == nil {
+	if err := json.Unmarshal([]byte(text), &response); err != nil || response.Error == nil {
 		return err
 	}
-	return fmt.Errorf("%s %s: %s", command, name, answer.Error.Desc)
+	return fmt.Errorf("%s %s: %s", command, name, response.Error.Desc)
 }
 
 // awaitMigration waits until no migration is under way, and returns how the last one ended, if there was one.
@@ -65,9 +65,9 @@ func (d *Driver) awaitStatus(ctx context.Context, name, query string, busy ...st
 }
 
 // prepareMigration makes migrations leave out a memory file, and returns the path for their socket. That is beside the
-// monitor's socket, in a folder that the emulator may use and that the daemon removes with it.
+// monitor's socket, in a directory that the emulator may use and that the daemon removes with it.
 func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bool) (*net.UnixAddr, error) {
-	dir, err := d.emulatorFolder(ctx, name)
+	dir, err := d.emulatorDir(ctx, name)
 	if err != nil {
 		return nil, err
 	}
@@ -79,8 +79,8 @@ func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bo
 		}}, nil)
 }
 
-// emulatorFolder returns the folder in which the emulator of a machine may make files. The daemon removes it with the emulator.
-func (d *Driver) emulatorFolder(ctx context.Context, name string) (string, error) {
+// emulatorDir returns the directory in which the emulator of a VM may make files. The daemon removes it with the emulator.
+func (d *Driver) emulatorDir(ctx context.Context, name string) (string, error) {
 	var devices []struct{ Label, Filename string }
 	if err := d.monitor(ctx, name, "query-chardev", object{}, &devices); err != nil {
 		return "", err

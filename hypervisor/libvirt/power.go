@@ -14,10 +14,10 @@ import (
 // askAgain is the interval at which Stop repeats its request. A guest that is still booting ignores the first ones.
 const askAgain = 5 * time.Second
 
-// Start starts a machine, paused before its first instruction.
+// Start starts a VM, paused before its first instruction.
 func (d *Driver) Start(ctx context.Context, name string) error {
 	return d.on(ctx, "start", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		m, err := machine(l, dom)
+		m, err := readVM(l, dom)
 		if err != nil || m.State.On() {
 			return err
 		}
@@ -26,45 +26,45 @@ func (d *Driver) Start(ctx context.Context, name string) error {
 	})
 }
 
-// startError returns err, or nil if the machine is on because another call started it at the same time.
+// startError returns err, or nil if the VM is on because another call started it at the same time.
 func startError(l *lv.Libvirt, dom lv.Domain, err error) error {
 	if err != nil {
-		if m, e := machine(l, dom); e == nil && m.State.On() {
+		if m, e := readVM(l, dom); e == nil && m.State.On() {
 			return nil
 		}
 	}
 	return err
 }
 
-// Resume resumes a paused machine.
+// Resume resumes a paused VM.
 func (d *Driver) Resume(ctx context.Context, name string) error {
 	return d.switchTo(ctx, "resume", name, hypervisor.StateRunning, func(l *lv.Libvirt, dom lv.Domain) error { return l.DomainResume(dom) })
 }
 
-// Pause suspends a running machine.
+// Pause suspends a running VM.
 func (d *Driver) Pause(ctx context.Context, name string) error {
 	return d.switchTo(ctx, "pause", name, hypervisor.StatePaused, func(l *lv.Libvirt, dom lv.Domain) error { return l.DomainSuspend(dom) })
 }
 
 func (d *Driver) switchTo(ctx context.Context, op, name string, want hypervisor.State, fn func(*lv.Libvirt, lv.Domain) error) error {
 	return d.on(ctx, op, name, func(l *lv.Libvirt, dom lv.Domain) error {
-		m, err := machine(l, dom)
+		m, err := readVM(l, dom)
 		switch {
 		case err != nil:
 			return err
 		case m.State == want:
 			return nil
 		case m.State != hypervisor.StateRunning && m.State != hypervisor.StatePaused:
-			return fmt.Errorf("%w: the machine is %s", hypervisor.ErrState, m.State)
+			return fmt.Errorf("%w: the VM is %s", hypervisor.ErrState, m.State)
 		}
 		return fn(l, dom)
 	})
 }
 
-// Destroy turns a machine off without asking the guest.
+// Destroy turns a VM off without asking the guest.
 func (d *Driver) Destroy(ctx context.Context, name string) error {
 	err := d.on(ctx, "destroy", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		m, err := machine(l, dom)
+		m, err := readVM(l, dom)
 		if err != nil || !m.State.On() {
 			return err
 		}
@@ -80,7 +80,7 @@ func (d *Driver) Destroy(ctx context.Context, name string) error {
 	return err
 }
 
-// Stop asks the guest to shut down. It turns the machine off if that takes longer than grace.
+// Stop asks the guest to shut down. It turns the VM off if that takes longer than grace.
 func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) error {
 	watch, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -115,7 +115,7 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 				if !ok {
 					return ctx.Err()
 				}
-				off = e.Machine == name && e.Kind == hypervisor.EventState && !e.State.On() || e.Kind == hypervisor.EventResync
+				off = e.VM == name && e.Kind == hypervisor.EventState && !e.State.On() || e.Kind == hypervisor.EventResync
 			case <-deadline.C:
 				return d.Destroy(ctx, name)
 			case <-ask.C:
@@ -127,15 +127,15 @@ func (d *Driver) Stop(ctx context.Context, name string, grace time.Duration) err
 	}
 }
 
-// Reboot asks the guest to reboot. It resets the machine if that takes longer than grace. The emulator keeps running, and
-// so the machine keeps its network interfaces.
+// Reboot asks the guest to reboot. It resets the VM if that takes longer than grace. The emulator keeps running, and
+// so the VM keeps its network interfaces.
 func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) error {
 	m, err := d.Get(ctx, name)
 	if err != nil {
 		return err
 	}
 	if m.State != hypervisor.StateRunning && m.State != hypervisor.StatePaused {
-		return fmt.Errorf("reboot %s: %w: the machine is %s", name, hypervisor.ErrState, m.State)
+		return fmt.Errorf("reboot %s: %w: the VM is %s", name, hypervisor.ErrState, m.State)
 	}
 	if m.State == hypervisor.StatePaused || grace <= 0 {
 		return d.reset(ctx, name)
@@ -158,11 +158,11 @@ func (d *Driver) Reboot(ctx context.Context, name string, grace time.Duration) e
 			switch {
 			case !ok:
 				return ctx.Err()
-			case e.Machine != name:
+			case e.VM != name:
 			case e.Kind == hypervisor.EventReboot:
 				return nil
 			case e.Kind == hypervisor.EventState && !e.State.On():
-				return fmt.Errorf("reboot %s: %w: the machine went off", name, hypervisor.ErrState)
+				return fmt.Errorf("reboot %s: %w: the VM went off", name, hypervisor.ErrState)
 			}
 		case <-deadline.C:
 			return d.reset(ctx, name)
@@ -177,7 +177,7 @@ func (d *Driver) reset(ctx context.Context, name string) error {
 		if err := l.DomainReset(dom, 0); err != nil {
 			return err
 		}
-		if m, err := machine(l, dom); err == nil && m.State == hypervisor.StatePaused {
+		if m, err := readVM(l, dom); err == nil && m.State == hypervisor.StatePaused {
 			return l.DomainResume(dom)
 		}
 		return nil

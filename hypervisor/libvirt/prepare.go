@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/acl"
 )
 
-// Prepare lets the emulator's user traverse dir and the folders above it. It does the same as "setfacl -m u:USER:x", and
-// changes only folders that the user cannot traverse yet.
+// Prepare lets the emulator's user traverse dir and the directories above it. It does the same as "setfacl -m u:USER:x", and
+// changes only directories that the user cannot traverse yet.
 func (d *Driver) Prepare(ctx context.Context, dir string) error {
 	if d.host.user == "" {
 		return ctx.Err()
@@ -97,7 +97,7 @@ func parseUser(label string) (uid, gid uint32, err error) {
 	return uint32(a), uint32(b), nil
 }
 
-// allowTraverse gives a user the permission to traverse a folder. It reports whether it had to change the folder.
+// allowTraverse gives a user the permission to traverse a directory. It reports whether it had to change the directory.
 func allowTraverse(dir string, uid, gid uint32) (changed bool, err error) {
 	var st syscall.Stat_t
 	if err := syscall.Stat(dir, &st); err != nil {

@@ -29,7 +29,7 @@ type host struct {
 	memory   int64
 }
 
-// probe reads from the daemon what machines it can run.
+// probe reads from the daemon what VMs it can run.
 func (d *Driver) probe(ctx context.Context) (host, error) {
 	var h host
 	var text string
@@ -77,7 +77,7 @@ func (d *Driver) probe(ctx context.Context) (host, error) {
 	case "aarch64":
 		h.machine = "virt"
 	default:
-		return h, fmt.Errorf("%w: no machines of architecture %s", hypervisor.ErrUnsupported, h.arch)
+		return h, fmt.Errorf("%w: no VMs of architecture %s", hypervisor.ErrUnsupported, h.arch)
 	}
 	for _, s := range caps.Host.SecModel {
 		if s.Name != "dac" {

@@ -114,7 +114,7 @@ func (p *proxy) hear(yes bool) {
 	p.mu.Unlock()
 }
 
-// TestReconnect takes the daemon away: calls say so, and when it is back they work again, machines run on, and watchers
+// TestReconnect takes the daemon away: calls say so, and when it is back they work again, VMs run on, and watchers
 // are told to list.
 func TestReconnect(t *testing.T) {
 	t.Parallel()
@@ -150,7 +150,7 @@ func TestReconnect(t *testing.T) {
 		if e.Kind == hypervisor.EventResync {
 			lists++
 		}
-		if e.Machine == name || lists == 2 {
+		if e.VM == name || lists == 2 {
 			break
 		}
 	}
@@ -178,7 +178,7 @@ func TestReconnect(t *testing.T) {
 		t.Fatal(err)
 	}
 	for e := range events {
-		if e.Machine == name && e.State == hypervisor.StatePaused {
+		if e.VM == name && e.State == hypervisor.StatePaused {
 			break
 		}
 	}

@@ -33,14 +33,14 @@ func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte
 		case err != nil:
 			return err
 		case v.now == nil:
-			return fmt.Errorf("%w: the machine is off", hypervisor.ErrState)
+			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}
 		shows := false
 		for _, video := range v.now.Devices.Videos {
 			shows = shows || video.Model.Type != "none"
 		}
 		if !shows {
-			return fmt.Errorf("%w: the machine has no display", hypervisor.ErrUnsupported)
+			return fmt.Errorf("%w: the VM has no display", hypervisor.ErrUnsupported)
 		}
 		if wake {
 			return l.DomainSendKey(dom, uint32(lv.KeycodeSetLinux), 0, []uint32{keyShift}, 0)
@@ -62,7 +62,7 @@ func (d *Driver) Screenshot(ctx context.Context, name string, wake bool) ([]byte
 // dumpScreen has the emulator write its display to a file. The daemon would send it as a stream, whose end go-libvirt does not
 // handle reliably.
 func (d *Driver) dumpScreen(ctx context.Context, name string) (image.Image, error) {
-	dir, err := d.emulatorFolder(ctx, name)
+	dir, err := d.emulatorDir(ctx, name)
 	if err != nil {
 		return nil, err
 	}

@@ -10,13 +10,13 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// machine returns the state of a domain.
-func machine(l *lv.Libvirt, dom lv.Domain) (hypervisor.Machine, error) {
+// readVM returns the state of a domain.
+func readVM(l *lv.Libvirt, dom lv.Domain) (hypervisor.VM, error) {
 	state, reason, err := l.DomainGetState(dom, 0)
 	if err != nil {
-		return hypervisor.Machine{}, err
+		return hypervisor.VM{}, err
 	}
-	m := hypervisor.Machine{Name: dom.Name, UUID: formatUUID(dom.UUID)}
+	m := hypervisor.VM{Name: dom.Name, UUID: formatUUID(dom.UUID)}
 	m.State, m.Reason = translate(lv.DomainState(state), reason)
 	return m, nil
 }
@@ -55,8 +55,8 @@ func translate(state lv.DomainState, reason int32) (hypervisor.State, hypervisor
 	return hypervisor.StateOff, hypervisor.ReasonNone
 }
 
-func sortMachines(list []hypervisor.Machine) {
-	slices.SortFunc(list, func(a, b hypervisor.Machine) int { return cmp.Compare(a.Name, b.Name) })
+func sortVMs(list []hypervisor.VM) {
+	slices.SortFunc(list, func(a, b hypervisor.VM) int { return cmp.Compare(a.Name, b.Name) })
 }
 
 func formatUUID(u lv.UUID) string {

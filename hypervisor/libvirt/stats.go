@@ -11,16 +11,16 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// Stats returns the resource usage of a running machine.
+// Stats returns the resource usage of a running VM.
 func (d *Driver) Stats(ctx context.Context, name string) (hypervisor.Stats, error) {
 	var s hypervisor.Stats
 	err := d.on(ctx, "stats", name, func(l *lv.Libvirt, dom lv.Domain) error {
-		m, err := machine(l, dom)
+		m, err := readVM(l, dom)
 		if err != nil {
 			return err
 		}
 		if !m.State.On() {
-			return fmt.Errorf("%w: the machine is off", hypervisor.ErrState)
+			return fmt.Errorf("%w: the VM is off", hypervisor.ErrState)
 		}
 		kinds := lv.DomainStatsCPUTotal | lv.DomainStatsBalloon | lv.DomainStatsBlock
 		records, err := l.ConnectGetAllDomainStats([]lv.Domain{dom}, uint32(kinds), 0)

@@ -131,7 +131,7 @@ func TestTinyImage(t *testing.T) {
 	}
 	t.Logf("%v of CPU, RSS %d MiB", stats.CPUTime.Round(time.Millisecond), stats.MemoryRSS>>20)
 
-	// The base belongs to all machines: it is neither written nor given away. No other user of the host reads it, nor a disk,
+	// The base belongs to all VMs: it is neither written nor given away. No other user of the host reads it, nor a disk,
 	// nor a console.
 	if info, err := os.Stat(base); err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
 		t.Errorf("the base: %v, %v", info, err)

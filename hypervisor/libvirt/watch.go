@@ -127,7 +127,7 @@ func (h *hub) relay() (subscribed bool, err error) {
 	for {
 		select {
 		case e := <-events:
-			// If the daemon does not answer in time whose event it is, the event is lost. Returning makes a new
+			// If the daemon does not respond in time whose event it is, the event is lost. Returning makes a new
 			// subscription, and then watchers get an EventResync.
 			if err := h.handle(e); err != nil && h.ctx.Err() == nil {
 				return true, fmt.Errorf("cannot tell what an event is about: %w", err)
@@ -142,7 +142,7 @@ func (h *hub) relay() (subscribed bool, err error) {
 	}
 }
 
-// handle converts an event of libvirt and sends it to the watchers, if the machine belongs to the owner.
+// handle converts an event of libvirt and sends it to the watchers, if the VM belongs to the owner.
 func (h *hub) handle(e any) error {
 	out := hypervisor.Event{Time: time.Now()}
 	var dom lv.Domain
@@ -178,7 +178,7 @@ func (h *hub) handle(e any) error {
 	if out.Kind == hypervisor.EventUndefined {
 		h.d.forget(dom)
 	}
-	out.Machine = dom.Name
+	out.VM = dom.Name
 	h.send(out)
 	return nil
 }
@@ -209,7 +209,7 @@ func (h *hub) lifecycle(dom lv.Domain, what lv.DomainEventType, detail int32, ou
 	case lv.DomainEventCrashed:
 		out.State, out.Reason = hypervisor.StateCrashed, hypervisor.ReasonCrashed
 	case lv.DomainEventStarted:
-		// The machine may have been started paused. The event does not say so.
+		// The VM may have been started paused. The event does not say so.
 		ctx, cancel := context.WithTimeout(h.ctx, dialLimit)
 		defer cancel()
 		m, err := h.d.Get(ctx, dom.Name)
@@ -252,13 +252,13 @@ func (h *hub) send(e hypervisor.Event) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for w := range h.mu.watchers {
-		if w.only == "" || w.only == e.Machine || e.Machine == "" {
+		if w.only == "" || w.only == e.VM || e.VM == "" {
 			w.push(e)
 		}
 	}
 }
 
-// watch adds a watcher, for one machine if only is not empty. So when thousands of machines are stopped at once, each call
+// watch adds a watcher, for one VM if only is not empty. So when thousands of VMs are stopped at once, each call
 // receives only its own events. The first event is always an EventResync, even without a connection. When the connection
 // is made, another one follows, which makes up for the events that were missed.
 func (h *hub) watch(ctx context.Context, only string) <-chan hypervisor.Event {
@@ -305,7 +305,7 @@ func (h *hub) watch(ctx context.Context, only string) <-chan hypervisor.Event {
 
 // watcher is the queue of one watcher. When it is full, a single EventResync replaces all events.
 type watcher struct {
-	only string // the machine whose events it gets; empty means all
+	only string // the VM whose events it gets; empty means all
 	wake chan struct{}
 	mu   sync.Mutex
 	q    []hypervisor.Event

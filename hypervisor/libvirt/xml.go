@@ -45,7 +45,7 @@ func macOfAlias(alias string) string {
 	return strings.ReplaceAll(strings.TrimPrefix(alias, nicAlias), "-", ":")
 }
 
-// domainXML returns the XML description of a machine.
+// domainXML returns the XML description of a VM.
 func (d *Driver) domainXML(s *hypervisor.Spec) (*lx.Domain, error) {
 	marked, err := xml.Marshal(mark{Owner: d.cfg.Owner})
 	if err != nil {
@@ -155,7 +155,7 @@ func (d *Driver) devicesXML(s *hypervisor.Spec) *lx.DomainDeviceList {
 		dev.MemBalloon = &lx.DomainMemBalloon{Model: "none"}
 	}
 	dev.Controllers = []lx.DomainController{{Type: "usb", Model: "none"}}
-	// On PCI Express every device needs a port of its own. Add ports for the machine's devices, and spare ones for later.
+	// On PCI Express every device needs a port of its own. Add ports for the VM's devices, and spare ones for later.
 	used, spare := len(s.Disks)+len(s.NICs)+2, d.cfg.SparePorts
 	if s.AllPorts {
 		spare = max(spare, hypervisor.MaxDisks-len(s.Disks))
@@ -172,7 +172,7 @@ func (d *Driver) devicesXML(s *hypervisor.Spec) *lx.DomainDeviceList {
 	return dev
 }
 
-// hasFreePort reports whether a running machine can take another device. Without PCI Express it needs no port.
+// hasFreePort reports whether a running VM can take another device. Without PCI Express it needs no port.
 func hasFreePort(dev *lx.DomainDeviceList) bool {
 	ports, used := 0, len(dev.Disks)+len(dev.Interfaces)+len(dev.RNGs)
 	for _, c := range dev.Controllers {
@@ -213,7 +213,7 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 		x.Source = &lx.DomainDiskSource{Network: &lx.DomainDiskSourceNetwork{
 			Protocol: "nbd", Name: n.Export, Hosts: []lx.DomainDiskSourceHost{host},
 		}}
-		// The NBD server has its own cache and durability. If it fails, the machine is paused, and its writes do not fail.
+		// The NBD server has its own cache and durability. If it fails, the VM is paused, and its writes do not fail.
 		x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "none", "stop", "stop"
 		return x
 	}
@@ -221,7 +221,7 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 	if d.Base {
 		x.Source.File.SecLabel = noRelabel()
 	}
-	// If the host's disk is full, the machine is paused, so that no data is lost. Other errors are reported to the guest.
+	// If the host's disk is full, the VM is paused, so that no data is lost. Other errors are reported to the guest.
 	x.Driver.ErrorPolicy = "enospace"
 	if d.Through != "" {
 		x.Driver.Cache, x.Driver.ErrorPolicy, x.Driver.RErrorPolicy = "writethrough", "stop", "stop"

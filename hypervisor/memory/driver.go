@@ -247,7 +247,7 @@ func (d *Driver) Restore(ctx context.Context, s *hypervisor.Spec, r io.Reader) e
 }
 
 // Get implements hypervisor.Driver.
-func (d *Driver) Get(ctx context.Context, name string) (m hypervisor.Machine, err error) {
+func (d *Driver) Get(ctx context.Context, name string) (m hypervisor.VM, err error) {
 	err = d.view(ctx, "get", name, func(v *vm) error {
 		m = v.describe()
 		return nil
@@ -256,7 +256,7 @@ func (d *Driver) Get(ctx context.Context, name string) (m hypervisor.Machine, er
 }
 
 // List implements hypervisor.Driver.
-func (d *Driver) List(ctx context.Context) (list []hypervisor.Machine, err error) {
+func (d *Driver) List(ctx context.Context) (list []hypervisor.VM, err error) {
 	err = d.locked(ctx, "list", func() error {
 		for _, v := range d.host.vms {
 			if v.Owner == d.owner {
@@ -265,7 +265,7 @@ func (d *Driver) List(ctx context.Context) (list []hypervisor.Machine, err error
 		}
 		return nil
 	})
-	slices.SortFunc(list, func(a, b hypervisor.Machine) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(list, func(a, b hypervisor.VM) int { return cmp.Compare(a.Name, b.Name) })
 	return list, err
 }
 

@@ -155,8 +155,8 @@ func (v *vm) requireOn() error {
 	return nil
 }
 
-func (v *vm) describe() hypervisor.Machine {
-	return hypervisor.Machine{Name: v.Next.Name, UUID: v.Next.UUID, State: v.State, Reason: v.Reason}
+func (v *vm) describe() hypervisor.VM {
+	return hypervisor.VM{Name: v.Next.Name, UUID: v.Next.UUID, State: v.State, Reason: v.Reason}
 }
 
 // maxBacklog is how many events a watcher may fall behind before an EventResync replaces them.
@@ -196,7 +196,7 @@ func (h *Host) unwatch(w *watcher) {
 
 // send sends an event to the watchers of a VM's owner, and never blocks. The caller holds h.mu.
 func (h *Host) send(v *vm, e hypervisor.Event) {
-	e.Machine, e.Time = v.Next.Name, time.Now()
+	e.VM, e.Time = v.Next.Name, time.Now()
 	for w := range h.watchers {
 		if w.driver.owner != v.Owner {
 			continue

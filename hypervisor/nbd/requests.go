@@ -25,9 +25,9 @@ type request struct {
 func transmit(ctx context.Context, conn net.Conn, export Export, parallel int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var answers errgroup.Group
+	var responses errgroup.Group
 	var sending sync.Mutex
-	answers.SetLimit(parallel)
+	responses.SetLimit(parallel)
 	for in := bufio.NewReaderSize(conn, 8<<10); ; {
 		r, err := readRequest(in, export)
 		if err != nil || r.command == cmdDisconnect {
@@ -36,10 +36,10 @@ func transmit(ctx context.Context, conn net.Conn, export Export, parallel int) e
 			} else {
 				cancel()
 			}
-			return errors.Join(err, answers.Wait())
+			return errors.Join(err, responses.Wait())
 		}
-		answers.Go(func() error {
-			reply := r.answer(ctx, export)
+		responses.Go(func() error {
+			reply := r.respond(ctx, export)
 			sending.Lock()
 			defer sending.Unlock()
 			_, err := reply.WriteTo(conn)
@@ -69,8 +69,8 @@ func readRequest(in io.Reader, export Export) (r request, err error) {
 	return r, err
 }
 
-// answer carries out a request and returns the reply.
-func (r request) answer(ctx context.Context, export Export) net.Buffers {
+// respond carries out a request and returns the reply.
+func (r request) respond(ctx context.Context, export Export) net.Buffers {
 	be := binary.BigEndian
 	var kind uint16
 	var body []byte

@@ -58,7 +58,7 @@ const (
 )
 
 // migrate brings an instance of this host to i.MoveTo.
-func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+func (c *Controller) migrate(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	for _, id := range volumesOf(i) {
 		defer c.cfg.Volumes.Enqueue(volume.ID(id), false) // their mirrors may no longer be needed
 	}
@@ -180,7 +180,7 @@ func (c *Controller) prepareVolume(ctx context.Context, i *records.Instance, id 
 
 // receive handles an instance that migrates to this host. Its host does the work; a VM from a failed migration is
 // removed.
-func (c *Controller) receive(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+func (c *Controller) receive(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if m == nil || i.State == records.Running {
 		return nil
 	}

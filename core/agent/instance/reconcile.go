@@ -104,7 +104,7 @@ func (c *Controller) reconcile(ctx context.Context, id string) error {
 }
 
 // vmOf returns the VM of an instance, or nil if there is none.
-func (c *Controller) vmOf(ctx context.Context, id string) (*hypervisor.Machine, error) {
+func (c *Controller) vmOf(ctx context.Context, id string) (*hypervisor.VM, error) {
 	m, err := c.cfg.Hypervisor.Get(ctx, id)
 	switch {
 	case errors.Is(err, hypervisor.ErrNotFound):
@@ -115,10 +115,10 @@ func (c *Controller) vmOf(ctx context.Context, id string) (*hypervisor.Machine, 
 	return &m, nil
 }
 
-func on(m *hypervisor.Machine) bool { return m != nil && m.State.On() }
+func on(m *hypervisor.VM) bool { return m != nil && m.State.On() }
 
 // checkRunning handles an instance that should be running and was reported so.
-func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if !on(m) || m.State == hypervisor.StateCrashed {
 		return c.reportStopped(ctx, i, m)
 	}
@@ -143,7 +143,7 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 // reportStopped reports that a VM that should run does not, or starts it again after a reboot of the host. What is
 // left of the VM is removed by a later call of reconcile, once the store says that the instance is to be stopped or
 // terminated.
-func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+func (c *Controller) reportStopped(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	s := records.Observation{Kind: records.ObservedDestroyed}
 	reason := hypervisor.ReasonDestroyed
 	restart := c.rebooted.Load() && i.State == records.Running && !i.NoRecovery
@@ -192,7 +192,7 @@ func (c *Controller) resume(ctx context.Context, i *records.Instance) error {
 
 // restartForImage shuts a guest down, freezes its volumes and starts it again. The instance stays running all the
 // while.
-func (c *Controller) restartForImage(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+func (c *Controller) restartForImage(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	waits, err := c.cfg.Volumes.AwaitsShutdown(ctx, i)
 	if err != nil {
 		return err

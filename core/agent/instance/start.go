@@ -15,7 +15,7 @@ import (
 )
 
 // start starts the VM of an instance and reports it as running. It skips the steps that an earlier try completed.
-func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+func (c *Controller) start(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if i.State == records.Pending {
 		if dropped, err := c.cfg.Files.dropMigrated(ctx, i.ID); err != nil {
 			return err

@@ -11,7 +11,7 @@ import (
 )
 
 // stop stops the VM of an instance, removes it from the hypervisor and reports it as stopped.
-func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+func (c *Controller) stop(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if on(m) {
 		var err error
 		// stopped while this host was lost
@@ -80,7 +80,7 @@ func (c *Controller) hibernate(ctx context.Context, i *records.Instance) error {
 }
 
 // terminate removes everything of an instance from the host and then reports it as terminated.
-func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hypervisor.Machine) error {
+func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hypervisor.VM) error {
 	if on(m) {
 		var err error
 		if !i.Force && (m.State == hypervisor.StateRunning || m.State == hypervisor.StateShuttingDown) {
@@ -116,7 +116,7 @@ func (c *Controller) terminate(ctx context.Context, i *records.Instance, m *hype
 }
 
 // clear removes everything of an instance from the host except its volumes.
-func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.Machine) error {
+func (c *Controller) clear(ctx context.Context, id string, m *hypervisor.VM) error {
 	if _, err := c.cfg.Files.dropMigrated(ctx, id); err != nil {
 		return err
 	}

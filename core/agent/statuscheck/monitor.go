@@ -32,7 +32,7 @@ type Records interface {
 
 // VMs lists the VMs of the host. Every hypervisor.Driver implements it.
 type VMs interface {
-	List(ctx context.Context) ([]hypervisor.Machine, error)
+	List(ctx context.Context) ([]hypervisor.VM, error)
 }
 
 // A Probe asks the guests of instances for a reply, and returns for each whether it replied. The result lacks the
@@ -186,14 +186,14 @@ func (m *Monitor) check(ctx context.Context, now time.Time, instances []string) 
 }
 
 // listVMs returns the VMs by their names.
-func listVMs(ctx context.Context, vms VMs) (map[string]hypervisor.Machine, error) {
+func listVMs(ctx context.Context, vms VMs) (map[string]hypervisor.VM, error) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	list, err := vms.List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("listing the VMs: %w", err)
 	}
-	byName := make(map[string]hypervisor.Machine, len(list))
+	byName := make(map[string]hypervisor.VM, len(list))
 	for _, vm := range list {
 		byName[vm.Name] = vm
 	}

@@ -24,7 +24,7 @@ type host struct {
 	mu             sync.Mutex
 	instance       records.Instance
 	volume         records.Volume
-	vm             hypervisor.Machine
+	vm             hypervisor.VM
 	replies        bool
 	probeErr       error
 	reads, commits int
@@ -33,7 +33,7 @@ type host struct {
 // onHost runs a test on a host whose instance has just been started, and whose guest does not reply yet.
 func onHost(t *testing.T, test func(*host)) {
 	synctest.Test(t, func(t *testing.T) {
-		h := &host{T: t, vm: hypervisor.Machine{Name: "i-1", State: hypervisor.StateRunning}}
+		h := &host{T: t, vm: hypervisor.VM{Name: "i-1", State: hypervisor.StateRunning}}
 		h.instance = records.Instance{ID: "i-1", Host: "host", Boot: 1, State: records.Running,
 			Changed: time.Now().UnixMilli(),
 			Disks:   []records.Disk{{Volume: "vol-1"}}}
@@ -75,10 +75,10 @@ func (h *host) ReportStatus(_ context.Context, reports []hosting.StatusReport) e
 	return nil
 }
 
-func (h *host) List(context.Context) ([]hypervisor.Machine, error) {
+func (h *host) List(context.Context) ([]hypervisor.VM, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return []hypervisor.Machine{h.vm}, nil
+	return []hypervisor.VM{h.vm}, nil
 }
 
 func (h *host) probe(context.Context, []string) (map[string]bool, error) {
