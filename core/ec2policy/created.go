@@ -40,7 +40,9 @@ func (i Instance) addKeys(k Keys) {
 
 // VolumeKeys returns the keys of a new volume. What the request leaves out comes from the image's mapping m, from the
 // snapshot, and from the settings of the account.
-func (a *Authorizer) VolumeKeys(ctx context.Context, account, zone string, m records.Mapping, r compute.DiskRequest) (Keys, error) {
+func (a *Authorizer) VolumeKeys(
+	ctx context.Context, account, zone string, m records.Mapping, r compute.DiskRequest,
+) (Keys, error) {
 	if r.Snapshot != "" && r.Snapshot != m.Snapshot {
 		m.Snapshot, m.Encrypted = r.Snapshot, false
 		if p, err := a.cfg.Snapshots.Snapshot(ctx, account, r.Snapshot); err == nil {

@@ -32,7 +32,9 @@ func (a *Authorizer) ProfileARN(ctx context.Context, account string, ref Profile
 }
 
 // PassProfile returns an instance profile if the caller may pass its role to an instance, which may be [Any].
-func (a *Authorizer) PassProfile(ctx context.Context, c Caller, ref ProfileRef, instance string) (*records.Profile, error) {
+func (a *Authorizer) PassProfile(
+	ctx context.Context, c Caller, ref ProfileRef, instance string,
+) (*records.Profile, error) {
 	p, err := a.findProfile(ctx, c.AccountID, ref)
 	if err != nil {
 		return nil, err

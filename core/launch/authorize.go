@@ -27,8 +27,8 @@ func ResourceTypes() []string {
 	}
 }
 
-// Authorize returns an error unless the caller may run a launch and tag what it creates. Run also checks that the caller
-// may pass the role of the launch's instance profile.
+// Authorize returns an error unless the caller may run a launch and tag what it creates. Run also checks that the
+// caller may pass the role of the launch's instance profile.
 func (s *Service) Authorize(ctx context.Context, caller ec2policy.Caller, l *Launch) error {
 	if caller.Root {
 		return s.cfg.Policy.Authorize(ctx, caller, action)
@@ -161,7 +161,7 @@ func (l *Launch) newInterfaces() []compute.InterfaceRequest {
 	return slices.DeleteFunc(slices.Clone(l.Input.Interfaces), exists)
 }
 
-// subnetOf returns the account's subnet that an interface is in or will be in, or nil. compute reports why there is none.
+// subnetOf returns the account's subnet that an interface is in or will be in, or nil. compute reports the error.
 func (s *Service) subnetOf(account, zone string, n compute.InterfaceRequest) *network.Subnet {
 	id := n.Subnet
 	if existing := s.cfg.Network.Interface(n.Existing); existing != nil {

@@ -125,7 +125,9 @@ func (p Parameters) TemplateRef(account string) (launchtemplate.Ref, error) {
 }
 
 // TemplateVersion returns the ID of the template that a specification names, and the version that its Version names.
-func (s *Service) TemplateVersion(ctx context.Context, account string, spec Parameters) (string, *launchtemplate.Version, error) {
+func (s *Service) TemplateVersion(
+	ctx context.Context, account string, spec Parameters,
+) (string, *launchtemplate.Version, error) {
 	ref, err := spec.TemplateRef(account)
 	if err != nil {
 		return "", nil, err

@@ -55,7 +55,8 @@ func TestRules(t *testing.T) {
 
 func TestResourceTypesListsWhatALaunchIsAuthorizedOn(t *testing.T) {
 	r := newRegion(t)
-	r.addTemplate(t, "all", "ImageId=@image KeyName=key Placement.GroupName=group BlockDeviceMapping.1.Ebs.SnapshotId=snap-12345678")
+	r.addTemplate(t, "all", "ImageId=@image KeyName=key Placement.GroupName=group "+
+		"BlockDeviceMapping.1.Ebs.SnapshotId=snap-12345678")
 	l, err := r.service.Resolve(t.Context(), r.request("LaunchTemplate.LaunchTemplateName=all"))
 	testutil.Must(t, err)
 	var got []string
@@ -141,7 +142,8 @@ func newRegion(t *testing.T) *region {
 		Compute: services.Instances, Images: services.Images, Snapshots: services.Snapshots,
 	})
 	r.service = launch.NewService(launch.Config{
-		Policy: policy, Templates: r.templates, Types: types, Network: nets, Compute: services.Instances, Images: services.Images,
+		Policy: policy, Templates: r.templates, Types: types, Network: nets,
+		Compute: services.Instances, Images: services.Images,
 	})
 	vpc := nets.DefaultVPC(account)
 	web := testutil.MustGet(nets.CreateGroup(ctx, account, network.GroupSpec{Name: "web", Description: "web"}))(t)
@@ -194,11 +196,13 @@ func (r *region) setPolicy(t *testing.T, statements string) {
 func (r *region) addTemplate(t *testing.T, name, parameters string) {
 	version, account := launchtemplate.Version{Parameters: r.parameters(parameters)}, r.caller.AccountID
 	if id := r.ids["@"+name]; id != "" {
-		_, err := r.templates.AddVersion(t.Context(), launchtemplate.Ref{Account: account, ID: id}, &version, idempotency.Token{})
+		ref := launchtemplate.Ref{Account: account, ID: id}
+		_, err := r.templates.AddVersion(t.Context(), ref, &version, idempotency.Token{})
 		testutil.Must(t, err)
 		return
 	}
-	r.ids["@"+name] = testutil.MustGet(r.templates.Create(t.Context(), account, name, version, nil, idempotency.Token{}))(t).ID
+	created := testutil.MustGet(r.templates.Create(t.Context(), account, name, version, nil, idempotency.Token{}))(t)
+	r.ids["@"+name] = created.ID
 }
 
 func (r *region) execute(t *testing.T, d *datadriven.TestData) string {

@@ -64,7 +64,8 @@ func (p Parameters) Override(over Parameters) Parameters { return merge(p, over,
 // itemKeys names the lists whose items a launch merges with the items of its template, and for each list the member
 // that identifies an item.
 var itemKeys = map[string]string{
-	"BlockDeviceMapping": "DeviceName", "NetworkInterface": "DeviceIndex", "TagSpecification": "ResourceType", "Tag": "Key",
+	"BlockDeviceMapping": "DeviceName", "NetworkInterface": "DeviceIndex",
+	"TagSpecification": "ResourceType", "Tag": "Key",
 }
 
 // merge is like Override, but merges the items of the lists in keys.

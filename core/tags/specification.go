@@ -25,7 +25,8 @@ func (specs Specifications) For(resourceType string, allowed ...string) (Set, er
 		case t == "":
 			return nil, errs.New(errs.Invalid, "MissingParameter", "Tag specification resource type must have a value")
 		case t != resourceType && !slices.Contains(allowed, t):
-			return nil, errs.New(errs.Invalid, "", "'%s' is not a valid taggable resource type for this operation.", errs.Clip(t))
+			return nil, errs.New(errs.Invalid, "",
+				"'%s' is not a valid taggable resource type for this operation.", errs.Clip(t))
 		case seen[t]:
 			return nil, errs.New(errs.Invalid, "",
 				"The same resource type may not be specified more than once in tag specifications: %s", t)

@@ -9,7 +9,7 @@
 //   - A guarded process does not run after the deadline, even if the server or the keeper is killed, stopped or starved.
 //   - Only a keeper continues a process, so that cannot happen after the deadline either.
 //   - A server that restarts before the deadline finds its keeper, and the processes notice nothing.
-//   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and goes on while the VM sleeps.
+//   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and goes on while the host sleeps.
 //
 // # Dependencies
 //
