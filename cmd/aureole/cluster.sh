@@ -1,6 +1,6 @@
 #!/bin/sh
-# What "make cluster" runs: three members on this machine, each a simulated host (host.sh) with a folder of its own.
-# Usage: cluster.sh BINARY [FOLDER]. Ctrl-C turns them off and removes the network; the next run goes on with the same data.
+# What "make cluster" runs: three nodes on this machine, each a simulated host (host.sh) with a directory of its own.
+# Usage: cluster.sh BINARY [DIRECTORY]. Ctrl-C turns them off and removes the network; the next run goes on with the same data.
 # With AUREOLE_HYPERVISOR=off they run no instances, and nothing is installed.
 set -eu
 bin=$1 dir=${2:-data-cluster} net=198.19.254 public=198.19.253.0/24 bridge=aureole-demo
@@ -35,7 +35,7 @@ start() { # number, token
 sh "$here/host.sh" off "$dir/$1"
 export AUREOLE_HYPERVISOR=$AUREOLE_HYPERVISOR
 sh "$here/host.sh" on "$dir/$1" $bridge $bridge$1 $net.$1/24 $net.254
-setsid sh "$here/host.sh" run "$dir/$1" "$bin" serve --data "$dir/$1/data" --listen $net.$1:9000 --member-name member$1 \\
+setsid sh "$here/host.sh" run "$dir/$1" "$bin" serve --data "$dir/$1/data" --listen $net.$1:9000 --node-name member$1 \\
 	--public-addresses $public >>"$dir/$1.log" 2>&1 &
 echo \$! >"$dir/$1/server"
 END
@@ -78,6 +78,6 @@ cat <<END
     sh $here/host.sh off $dir/2    # cuts the power of member2
     sh $dir/2/on
 
-  The logs are in $dir. Ctrl-C turns all members off.
+  The logs are in $dir. Ctrl-C turns all nodes off.
 END
 while sleep 1; do :; done

@@ -1,10 +1,10 @@
 #!/bin/sh
 # Simulates a host, for "make cluster" and integration/hosts: network, mount and UTS namespaces with a libvirtd of their own.
-# FOLDER is its disk; it does not see the folders beside that.
+# DIRECTORY is its disk; it does not see the directories beside that.
 #
-#   host.sh on FOLDER BRIDGE LINK ADDRESS/BITS GATEWAY    boots it; LINK is its name, and that of its port on the bridge
-#   host.sh run FOLDER COMMAND...                         runs a command on it
-#   host.sh off FOLDER                                    cuts its power: kills all its processes
+#   host.sh on DIRECTORY BRIDGE LINK ADDRESS/BITS GATEWAY    boots it; LINK is its name, and that of its port on the bridge
+#   host.sh run DIRECTORY COMMAND...                         runs a command on it
+#   host.sh off DIRECTORY                                    cuts its power: kills all its processes
 set -eu
 verb=$1 dir=$(realpath -m "$2")
 shift 2

@@ -62,16 +62,16 @@ func runScripts(t *testing.T, dir string) {
 	})
 }
 
-const patience = 60 * time.Second
+const timeout = 60 * time.Second
 
-// ready DIR waits until the server on the data folder is ready.
+// ready DIR waits until the server on the data directory is ready.
 func ready(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: ready DIR")
 	}
 	dir := ts.MkAbs(args[0])
 	var last string
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
 		info, err := datadir.ReadServer(dir)
 		if err != nil {
 			last = err.Error()
@@ -86,7 +86,7 @@ func ready(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Fatalf("not ready: %s", last)
 }
 
-// term DIR asks the server on the data folder to stop, as an init system does.
+// term DIR asks the server on the data directory to stop, as an init system does.
 func term(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: term DIR")
@@ -96,7 +96,7 @@ func term(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(syscall.Kill(info.PID, syscall.SIGTERM))
 }
 
-// get DIR s3|admin PATH STATUS prints what the server on the data folder answers; PATH may be "POST PATH".
+// get DIR s3|admin PATH STATUS prints what the server on the data directory answers; PATH may be "POST PATH".
 func get(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 4 {
 		ts.Fatalf("usage: get DIR s3|admin [POST ]PATH STATUS")
@@ -120,7 +120,7 @@ func get(ts *testscript.TestScript, neg bool, args []string) {
 }
 
 func fetch(url, method string) (int, string, error) {
-	client := &http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Timeout: timeout, Transport: &http.Transport{DisableKeepAlives: true}}
 	req, err := http.NewRequest(method, url, nil)
 	if err != nil {
 		return 0, "", err
@@ -180,7 +180,7 @@ func until(ts *testscript.TestScript, neg bool, args []string) {
 	pattern, err := regexp.Compile("(?m)" + args[0])
 	ts.Check(err)
 	var out string
-	for end := time.Now().Add(4 * patience); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
+	for end := time.Now().Add(4 * timeout); time.Now().Before(end); time.Sleep(100 * time.Millisecond) {
 		err := ts.Exec(args[1], args[2:]...)
 		if out = ts.ReadFile("stdout"); err == nil && pattern.MatchString(out) {
 			return
@@ -216,7 +216,7 @@ func s3do(ts *testscript.TestScript, dir string, args []string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	switch {
 	case args[0] == "buckets":

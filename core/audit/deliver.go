@@ -21,17 +21,17 @@ type Put func(ctx context.Context, key string, body []byte) error
 // error or a crash it begins again at the same record, and so with the same keys. Only one call may run at a time.
 func (l *Log) Deliver(ctx context.Context, put Put) error {
 	l.mu.Lock()
-	accounts := slices.Sorted(maps.Keys(l.folders))
+	accounts := slices.Sorted(maps.Keys(l.accounts))
 	l.mu.Unlock()
 	for _, account := range accounts {
-		if err := l.deliverFolder(ctx, account, put); err != nil {
+		if err := l.deliverAccount(ctx, account, put); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l *Log) deliverFolder(ctx context.Context, account string, put Put) error {
+func (l *Log) deliverAccount(ctx context.Context, account string, put Put) error {
 	var done Position
 	cursor := filepath.Join(l.dir, account, "delivered")
 	if text, err := os.ReadFile(cursor); err != nil || json.Unmarshal(text, &done) != nil {
@@ -64,25 +64,25 @@ func (l *Log) deliverFolder(ctx context.Context, account string, put Put) error 
 
 // deliver stores lines as one object for each account and day.
 func deliver(ctx context.Context, lines []byte, put Put) error {
-	names, records := map[string]string{}, map[string][]json.RawMessage{} // by folder
+	names, records := map[string]string{}, map[string][]json.RawMessage{} // by prefix
 	for line := range bytes.Lines(lines) {
 		var r Record
 		if json.Unmarshal(line, &r) != nil {
 			continue
 		}
-		folder := "AWSLogs/" + r.Account + "/CloudTrail/" + r.Region + r.Time.Format("/2006/01/02/")
-		if names[folder] == "" {
-			names[folder] = fmt.Sprintf("%s_CloudTrail_%s_%sZ_%.16s.json.gz", r.Account, r.Region, r.Time.Format("20060102T1504"), strings.ReplaceAll(r.ID, "-", ""))
+		prefix := "AWSLogs/" + r.Account + "/CloudTrail/" + r.Region + r.Time.Format("/2006/01/02/")
+		if names[prefix] == "" {
+			names[prefix] = fmt.Sprintf("%s_CloudTrail_%s_%sZ_%.16s.json.gz", r.Account, r.Region, r.Time.Format("20060102T1504"), strings.ReplaceAll(r.ID, "-", ""))
 		}
-		records[folder] = append(records[folder], line)
+		records[prefix] = append(records[prefix], line)
 	}
-	for folder, name := range names {
+	for prefix, name := range names {
 		var body bytes.Buffer
 		w := gzip.NewWriter(&body)
-		if err := errors.Join(json.NewEncoder(w).Encode(map[string]any{"Records": records[folder]}), w.Close()); err != nil {
+		if err := errors.Join(json.NewEncoder(w).Encode(map[string]any{"Records": records[prefix]}), w.Close()); err != nil {
 			return err
 		}
-		if err := put(ctx, folder+name, body.Bytes()); err != nil {
+		if err := put(ctx, prefix+name, body.Bytes()); err != nil {
 			return err
 		}
 	}

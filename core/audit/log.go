@@ -24,21 +24,21 @@ const (
 	maxKeptLine = 256 << 10 // size of the largest buffer that is reused
 )
 
-// Log has a folder for each account, of numbered files with one record per line. It is safe for concurrent use.
+// Log has a directory for each account, of numbered files with one record per line. It is safe for concurrent use.
 type Log struct {
 	dir  string
 	size int64
 
-	mu      sync.Mutex
-	folders map[string]*folder // by account; "" is dir itself, where earlier versions wrote for all accounts
-	used    int64              // bytes in all folders
-	number  int64              // of the newest file
-	open    map[string]*os.File
-	dirty   map[string]bool // paths of files and folders that are not synced
-	line    []byte          // buffer for the next record
+	mu       sync.Mutex
+	accounts map[string]*accountFiles // by account; "" is dir itself, where earlier versions wrote for all accounts
+	used     int64                    // bytes in all directories
+	number   int64                    // of the newest file
+	open     map[string]*os.File
+	dirty    map[string]bool // paths of files and directories that are not synced
+	line     []byte          // buffer for the next record
 }
 
-type folder struct {
+type accountFiles struct {
 	files   []file // oldest first
 	used    int64
 	growing bool // the last file is of this run, so it ends with a whole line
@@ -53,9 +53,9 @@ type file struct {
 // Position is a place between two records.
 type Position struct{ File, Offset int64 }
 
-// Open opens a log of about size bytes. The folder is made with the first record.
+// Open opens a log of about size bytes. The directory is made with the first record.
 func Open(dir string, size int64) (*Log, error) {
-	l := &Log{dir: dir, size: size, folders: map[string]*folder{}, open: map[string]*os.File{}, dirty: map[string]bool{}}
+	l := &Log{dir: dir, size: size, accounts: map[string]*accountFiles{}, open: map[string]*os.File{}, dirty: map[string]bool{}}
 	if err := l.load(""); err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
 	}
@@ -74,7 +74,7 @@ func (l *Log) load(account string) error {
 		}
 		info, err := e.Info()
 		if err == nil && !e.IsDir() {
-			d := l.folder(account)
+			d := l.filesOf(account)
 			d.files = append(d.files, file{filepath.Join(l.dir, account, e.Name()), Position{n, info.Size()}})
 			d.used, l.used, l.number = d.used+info.Size(), l.used+info.Size(), max(l.number, n)
 		} else if err == nil && account == "" {
@@ -87,11 +87,11 @@ func (l *Log) load(account string) error {
 	return nil
 }
 
-func (l *Log) folder(account string) *folder {
-	if l.folders[account] == nil {
-		l.folders[account] = new(folder)
+func (l *Log) filesOf(account string) *accountFiles {
+	if l.accounts[account] == nil {
+		l.accounts[account] = new(accountFiles)
 	}
-	return l.folders[account]
+	return l.accounts[account]
 }
 
 // Append adds a record.
@@ -117,8 +117,8 @@ func (l *Log) write(account string, pieces [][]byte) error {
 	}
 	// A file is a small part of what its account may keep, because it is removed as a whole. Its number is the time in
 	// milliseconds, so numbers grow even if somebody has taken all files away.
-	d := l.folder(account)
-	if !d.growing || d.files[len(d.files)-1].Offset >= min(maxFile, max(d.used, l.size/int64(len(l.folders)))/8) {
+	d := l.filesOf(account)
+	if !d.growing || d.files[len(d.files)-1].Offset >= min(maxFile, max(d.used, l.size/int64(len(l.accounts)))/8) {
 		l.number = max(l.number+1, time.Now().UnixMilli())
 		dir := filepath.Join(l.dir, account)
 		d.files = append(d.files, file{filepath.Join(dir, fmt.Sprintf("%013d.jsonl", l.number)), Position{File: l.number}})
@@ -147,7 +147,7 @@ func (l *Log) write(account string, pieces [][]byte) error {
 // trim removes the oldest files of the accounts that have the most, until the log fits its size.
 func (l *Log) trim() error {
 	for l.used > l.size {
-		d := slices.MaxFunc(slices.Collect(maps.Values(l.folders)), func(a, b *folder) int { return cmp.Compare(a.used, b.used) })
+		d := slices.MaxFunc(slices.Collect(maps.Values(l.accounts)), func(a, b *accountFiles) int { return cmp.Compare(a.used, b.used) })
 		oldest := d.files[0]
 		if err := os.Remove(oldest.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -216,7 +216,7 @@ func (l *Log) Close() error {
 func (l *Log) files(account string) []file {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(cmp.Or(l.folders[account], new(folder)).files)
+	return slices.Clone(cmp.Or(l.accounts[account], new(accountFiles)).files)
 }
 
 // read returns a file up to its end. A file that is gone is empty.

@@ -33,16 +33,16 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	}
 	to, ok := map[string]membership.State{"drain": membership.Draining, "remove": membership.Removed, "promote": membership.Active}[c.Verb]
 	if !ok {
-		return p, errs.New(errs.Invalid, "", "%q is no change of a member: drain, remove and promote are", c.Verb)
+		return p, errs.New(errs.Invalid, "", "%q is not a change of a node; use drain, remove or promote", c.Verb)
 	}
 	if s.store.Alone() {
-		return p, errs.New(errs.Conflict, "", "this server is no member of a cluster")
+		return p, errs.New(errs.Conflict, "", "this server is not in a cluster")
 	}
 	var id string
 	err = membership.ChangeRoster(ctx, s.store, func(r *membership.Roster) error {
 		m, before := r.Find(c.Node), membership.Roster{Nodes: slices.Clone(r.Nodes)}
 		if m == nil {
-			return errs.New(errs.NotFound, "", "there is no member %q; see aureole cluster status", c.Node)
+			return errs.New(errs.NotFound, "", "there is no node %q; see aureole cluster status", c.Node)
 		}
 		if err := s.checkChange(ctx, *m, to, c); err != nil {
 			return err
@@ -74,24 +74,24 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 
 // checkChange refuses a change that could lose data or the majority.
 func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to membership.State, c Change) error {
-	refuse := func(why string) error { return errs.New(errs.Conflict, "", "member %s %s", m.Name, why) }
+	refuse := func(why string) error { return errs.New(errs.Conflict, "", "node %s %s", m.Name, why) }
 	up := s.node.Peer().Up(m.ID)
 	switch {
 	case to == membership.Active && (!up || m.State == membership.Joining):
-		return refuse("does not answer or is still starting")
+		return refuse("does not respond or is still starting")
 	case to != membership.Removed || c.Plan:
 		return nil
 	case m.ID == s.node.ID():
-		return refuse("is this one; run the command on another member")
+		return refuse("is the node that runs this command; run the command on another node")
 	case c.Force && up:
-		return refuse("answers; drain it, or stop it before you use --force")
-	case c.Force: // a removed member is refused, so a shard that needs its vote would never have a leader again
+		return refuse("responds; drain it, or stop it before you use --force")
+	case c.Force: // a removed node is refused, so a shard that needs its vote would never have a leader again
 		if err := s.node.Peer().Check(ctx); err != nil {
-			return refuse(fmt.Sprintf("may be needed for a majority; start the other members that are away first: %v", err))
+			return refuse(fmt.Sprintf("may be needed for a majority; start the other nodes that are unreachable first: %v", err))
 		}
 		return nil
 	case !up:
-		return refuse("does not answer; if it is lost for good, use --force")
+		return refuse("does not respond; if it is lost for good, use --force")
 	case m.State != membership.Draining:
 		return refuse("is in use; drain it first")
 	}
@@ -116,7 +116,7 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 	return nil
 }
 
-// planJoin returns what a further machine with one disk would get.
+// planJoin returns what another node with one disk would get.
 func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	before, err := membership.ReadRoster(ctx, s.store)
 	if err != nil {
@@ -126,7 +126,7 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 		before.Nodes = []membership.NodeInfo{{ID: s.node.ID(), Zone: s.node.cfg.Zone, State: membership.Active}}
 	}
 	if len(before.Storing()) >= membership.MaxStoringNodes {
-		return p, errs.New(errs.Conflict, "", "a cluster has at most %d members that store data", membership.MaxStoringNodes)
+		return p, errs.New(errs.Conflict, "", "a cluster has at most %d nodes that store data", membership.MaxStoringNodes)
 	}
 	const id = "new"
 	after := membership.Roster{Nodes: append(slices.Clone(before.Nodes), membership.NodeInfo{ID: id, Zone: cmp.Or(c.Zone, id), State: membership.Active})}
@@ -141,7 +141,7 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 
 func (s *Service) planChange(ctx context.Context, before, after *membership.Roster, change func(*ring.Builder) error) (p Plan, err error) {
 	if p.Voters = len(after.Voters(kv.Control)); p.Voters == 0 {
-		return p, errs.New(errs.Conflict, "", "no active member would be left")
+		return p, errs.New(errs.Conflict, "", "no active node would be left")
 	}
 	for shard := range kv.Shard(s.store.Shards()) {
 		p.Shards += min(1, differences(before.Voters(shard), after.Voters(shard)))
@@ -155,7 +155,7 @@ func (s *Service) planChange(ctx context.Context, before, after *membership.Rost
 		return p, RingError(err)
 	}
 	if p.Replicas, p.Moves = next.Width(), len(plan.Moves)+plan.Pending; next.Width() < next.Quorum() {
-		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would take data; add a member or a device first", next.Quorum(), next.Width())
+		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would take data; add a node or a device first", next.Quorum(), next.Width())
 	}
 	for _, u := range s.ring.Pool().Usage() {
 		p.Bytes += int64(float64(u.Blob.Live) * float64(p.Moves) / float64(now.Partitions()*now.Width()))
@@ -163,10 +163,10 @@ func (s *Service) planChange(ctx context.Context, before, after *membership.Rost
 	return p, nil
 }
 
-// ringChange returns what the ring needs for a member to be in a state; nil if that is nothing.
-func (s *Service) ringChange(member string, to membership.State) func(*ring.Builder) error {
+// ringChange returns what the ring needs for a node to be in a state; nil if that is nothing.
+func (s *Service) ringChange(nodeID string, to membership.State) func(*ring.Builder) error {
 	devices := slices.DeleteFunc(slices.Clone(s.ring.Ring().All()), func(d ring.Device) bool {
-		return d.Node != member || to != membership.Removed && (d.State == ring.Active) != (to == membership.Draining)
+		return d.Node != nodeID || to != membership.Removed && (d.State == ring.Active) != (to == membership.Draining)
 	})
 	if len(devices) == 0 {
 		return nil

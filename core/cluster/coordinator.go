@@ -62,7 +62,7 @@ func (s *Service) coordinate(ctx context.Context) {
 	}
 }
 
-// applyRoster drains the devices of draining members, and forgets the devices and leases of removed ones.
+// applyRoster drains the devices of draining nodes, and forgets the devices and leases of removed ones.
 func (s *Service) applyRoster(ctx context.Context) error {
 	r, err := membership.ReadRoster(ctx, s.store)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 // commandTimeout bounds a command that another node has forwarded.
 const commandTimeout = time.Minute
 
-// command is a command for the cluster, which a compute-only member passes to one that has the store.
+// command is a command for the cluster, which a compute-only node passes to one that has the store.
 type command struct {
 	Change *Change `json:"change,omitempty"` // nil asks for the status
 }
@@ -47,7 +47,7 @@ func (s *Service) serveCommand(ctx context.Context, _ *peer.Conn, request []byte
 	return json.Marshal(r)
 }
 
-// forward passes a command to the first member that takes it. For the status that is the first one with a majority, if any has.
+// forward passes a command to the first node that takes it. For the status that is the first one with a majority, if any has.
 func (s *Service) forward(ctx context.Context, c command) (r commandResult, err error) {
 	request, err := json.Marshal(c)
 	if err != nil {
@@ -56,14 +56,14 @@ func (s *Service) forward(ctx context.Context, c command) (r commandResult, err 
 	n := s.node.Peer()
 	for _, m := range n.Roster().Storing() {
 		if c.Change != nil && c.Change.Verb == "remove" && n.Roster().Find(c.Change.Node) == n.Roster().Find(m.ID) {
-			continue // a member does not remove itself
+			continue // a node does not remove itself
 		}
 		text, err := n.Call(ctx, m.ID, methodCommand, request)
 		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && (refused || c.Change == nil || errors.Is(err, peer.ErrUnreachable)) {
 			continue
 		}
 		if r = (commandResult{}); err != nil || json.Unmarshal(text, &r) != nil {
-			return r, errs.New(errs.Unavailable, "", "member %s has not answered; see aureole cluster status for whether the change was made", m.Name)
+			return r, errs.New(errs.Unavailable, "", "node %s has not responded; see aureole cluster status for whether the change was made", m.Name)
 		}
 		if r.Error != "" {
 			return r, errs.New(r.Kind, "", "%s", r.Error)
@@ -75,5 +75,5 @@ func (s *Service) forward(ctx context.Context, c command) (r commandResult, err 
 	if r.Status.Problem != "" {
 		return r, nil
 	}
-	return r, errs.New(errs.Unavailable, "", "this member is compute-only, and no member that can carry out the command answers it")
+	return r, errs.New(errs.Unavailable, "", "this node is compute-only, and no node that can carry out the command responds to it")
 }

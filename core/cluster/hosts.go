@@ -23,7 +23,7 @@ func (s *Service) RemoveFormerHosts(ctx context.Context) error {
 	return err
 }
 
-// hostStatuses returns the hosts among the members.
+// hostStatuses returns the hosts among the nodes.
 func (s *Service) hostStatuses(ctx context.Context, roster *membership.Roster) (all []HostStatus, err error) {
 	hosts, err := s.hosts.Hosts(ctx)
 	if err != nil {
@@ -65,13 +65,13 @@ func (s *Service) describeHost(ctx context.Context, name string, h *records.Host
 	return shown, errors.Join(err, verr, rerr)
 }
 
-// hostLoad returns how many instances and volumes a member has.
-func (s *Service) hostLoad(ctx context.Context, member string) (instances, volumes int, err error) {
-	h, err := s.describeHost(ctx, "", &records.HostUsage{Host: records.Host{ID: member}})
+// hostLoad returns how many instances and volumes a node has.
+func (s *Service) hostLoad(ctx context.Context, nodeID string) (instances, volumes int, err error) {
+	h, err := s.describeHost(ctx, "", &records.HostUsage{Host: records.Host{ID: nodeID}})
 	return len(h.Instances), h.Volumes, err
 }
 
-// changeHostOnly changes what a member does as a host, and leaves its votes and blobs.
+// changeHostOnly changes what a node does as a host, and leaves its votes and blobs.
 func (s *Service) changeHostOnly(ctx context.Context, c Change) (p Plan, err error) {
 	roster, err := membership.ReadRoster(ctx, s.store)
 	if err != nil {

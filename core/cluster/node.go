@@ -77,7 +77,7 @@ func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	case m != nil:
 		n.joined = len(m.Seeds) > 0
 		if err = n.listen(ctx, cmp.Or(cfg.Address, m.Address), ""); err == nil && n.address != m.Address {
-			err = cfg.Dir.SetNodeship(&datadir.Membership{Address: n.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly})
+			err = cfg.Dir.SetMembership(&datadir.Membership{Address: n.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly})
 		}
 	case cfg.Token != "":
 		n.joined, err = true, n.requestAdmission(ctx)
@@ -93,11 +93,11 @@ func (n *Node) setRole(m *datadir.Membership) error {
 	n.computeOnly = m == nil && n.cfg.ComputeOnly || m != nil && m.ComputeOnly
 	switch {
 	case n.cfg.ComputeOnly && !n.computeOnly:
-		return errors.New("compute-only: this member has a replica of the store; drain and remove it, then join with an empty folder")
+		return errors.New("compute-only: this node has a replica of the store; drain and remove it, then join with an empty directory")
 	case n.cfg.ComputeOnly && m == nil && n.cfg.Token == "":
-		return errors.New("compute-only: it is for a machine that joins a cluster with an empty folder; give --join too")
+		return errors.New("compute-only: it is for a node that joins a cluster with an empty directory; give --join too")
 	case n.computeOnly && len(n.cfg.DataDirs) > 1:
-		return errors.New("compute-only: such a member has no devices, so it takes one --data folder")
+		return errors.New("compute-only: such a node has no devices, so it takes one --data directory")
 	}
 	return nil
 }
@@ -141,7 +141,7 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 	}
 	for _, path := range n.cfg.DataDirs {
 		if _, err := datadir.ReadDevice(path); n.cfg.Dir.Used() || !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("join: %s holds the data of a server, which is left as it is; a machine joins with empty folders", path)
+			return fmt.Errorf("join: %s holds the data of a server, which is left as it is; a node joins with empty directories", path)
 		}
 	}
 	if err := n.listen(ctx, n.cfg.Address, token.Addresses[0]); err != nil {
@@ -237,7 +237,7 @@ func (n *Node) Check(ctx context.Context) error {
 // RequireStore refuses an action on a compute-only node.
 func (n *Node) RequireStore(action string) error {
 	if n.computeOnly {
-		return errs.New(errs.Conflict, "", "a compute-only member cannot %s; run the command on a member that has the store", action)
+		return errs.New(errs.Conflict, "", "a compute-only node cannot %s; run the command on a node that has the store", action)
 	}
 	return nil
 }
@@ -251,7 +251,7 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 		return in, errs.New(errs.Invalid, "", "%v", err)
 	}
 	if n.cfg.Dir.KeepOrphans() {
-		return in, errs.New(errs.Conflict, "", "other members would remove the bodies that are kept since a repair; see aureole repair --forget-lost")
+		return in, errs.New(errs.Conflict, "", "other nodes would remove the bodies that are kept since a repair; see aureole repair --forget-lost")
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -268,18 +268,18 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 			f(p)
 		}
 	} else if in.Address != "" && in.Address != n.address {
-		return in, errs.New(errs.Conflict, "", "this server listens for members at %s; restart it to change that", n.address)
+		return in, errs.New(errs.Conflict, "", "this server listens for nodes at %s; restart it to change that", n.address)
 	}
 	in.Address = n.address
 	in.Token, err = p.Invite(ctx, in.Valid)
 	return in, controlstore.Failed("admin.cluster", err)
 }
 
-// CheckAddress returns an error if an address is given that other machines cannot call.
+// CheckAddress returns an error if an address is given that other nodes cannot call.
 func CheckAddress(address string) error {
 	host, _, err := net.SplitHostPort(address)
 	if address != "" && (err != nil || host == "" || net.ParseIP(host).IsUnspecified()) {
-		return fmt.Errorf("cluster-address: %q is not the host:port by which other members reach this one, such as 192.0.2.1:9002", address)
+		return fmt.Errorf("cluster-address: %q is not the host:port by which other nodes reach this one, such as 192.0.2.1:9002", address)
 	}
 	return nil
 }
@@ -303,8 +303,8 @@ func (n *Node) connect() (*membership.Node, error) {
 		Copied: dir.Membership() != nil && dir.Copied(),
 		Founded: func() error {
 			n.markOriginal()
-			defer n.store.WriteSpares() // the other data directories must not start as a single server
-			return dir.SetNodeship(&datadir.Membership{Address: n.address})
+			defer n.store.ReplicateIdentity() // the other data directories must not start as a single server
+			return dir.SetMembership(&datadir.Membership{Address: n.address})
 		},
 	})
 	n.peer.Store(p)

@@ -12,15 +12,15 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// report is what a member says about itself.
+// report is what a node says about itself.
 type report struct {
 	Version      string `json:"version"`
 	Started      int64  `json:"started"`           // differs after a restart
 	Failure      string `json:"failure,omitempty"` // of its store
-	RepairErrors int64  `json:"unmended"`          // grows when it cannot make a copy that is missing
-	CutOff       bool   `json:"cutOff,omitempty"`  // it is compute-only, and a member that has the store does not answer it
+	RepairErrors int64  `json:"unmended"`          // grows when it cannot make a replica that is missing
+	CutOff       bool   `json:"cutOff,omitempty"`  // it is compute-only, and a node that has the store does not respond to it
 
-	// Only the coordinator knows how many copies are missing or misplaced in a version of the ring.
+	// Only the coordinator knows how many replicas are missing or misplaced in a version of the ring.
 	Ring    uint64 `json:"ring,omitempty"`
 	Pending int64  `json:"pending,omitempty"`
 }
@@ -31,7 +31,7 @@ func (s *Service) report() report {
 	if err := s.store.Err(); err != nil {
 		r.Failure = err.Error()
 	} else if slices.ContainsFunc(s.Shards(), func(s replicated.ShardStatus) bool { return s.Outdated }) {
-		r.Failure = "started from an older copy of its folder; it does not vote until it has caught up"
+		r.Failure = "started from an older copy of its directory; it does not vote until it has caught up"
 	}
 	if n := s.node.Peer(); s.node.ComputeOnly() {
 		r.CutOff = slices.ContainsFunc(n.Roster().Storing(), func(m membership.NodeInfo) bool { return !n.Up(m.ID) })
@@ -54,15 +54,15 @@ func (s *Service) serveReport(context.Context, *peer.Conn, []byte) ([]byte, erro
 	return json.Marshal(s.report())
 }
 
-// reports returns the reports of this member and of those others that answer, by their ids.
-func (s *Service) reports(ctx context.Context, members []membership.NodeInfo) map[string]report {
+// reports returns the reports of this node and of those others that respond, by their ids.
+func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo) map[string]report {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.node.cfg.ElectionTimeout)
 	defer cancel()
 	n := s.node.Peer()
 	all := map[string]report{n.ID(): s.report()}
 	var mu sync.Mutex
 	var asking sync.WaitGroup
-	for _, m := range members {
+	for _, m := range nodes {
 		asking.Go(func() {
 			var r report
 			if text, err := n.Call(ctx, m.ID, methodReport, nil); err == nil && json.Unmarshal(text, &r) == nil {
@@ -79,7 +79,7 @@ func (s *Service) reports(ctx context.Context, members []membership.NodeInfo) ma
 	return all
 }
 
-// pendingIn returns the copies that are missing or misplaced in a version of the ring; -1 if they are not counted yet.
+// pendingIn returns the replicas that are missing or misplaced in a version of the ring; -1 if they are not counted yet.
 func pendingIn(reports map[string]report, version uint64) int64 {
 	for _, r := range reports {
 		if r.Ring == version {

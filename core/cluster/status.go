@@ -85,7 +85,7 @@ func (s *Service) CompareReplicas(ctx context.Context) (differing int64, err err
 		}
 		if len(bySum) > 1 {
 			differing++
-			s.cfg.Logger.Error("the replicas of a shard differ; replace the member that is in the minority", "shard", shard, "members", bySum)
+			s.cfg.Logger.Error("the replicas of a shard differ; replace the node that is in the minority", "shard", shard, "members", bySum)
 		}
 	}
 	s.differingShards.Store(differing)
@@ -100,11 +100,11 @@ func (s *Service) Warnings() (found []string) {
 	}
 	for _, m := range n.Roster().Current() {
 		if !n.Up(m.ID) {
-			found = append(found, fmt.Sprintf("member %s at %s does not answer; see aureole cluster status", m.Name, m.Address))
+			found = append(found, fmt.Sprintf("node %s at %s does not respond; see aureole cluster status", m.Name, m.Address))
 		}
 	}
 	if k := s.differingShards.Load(); k > 0 {
-		found = append(found, fmt.Sprintf("the replicas of %d shards differ; the log names the members", k))
+		found = append(found, fmt.Sprintf("the replicas of %d shards differ; the log names the nodes", k))
 	}
 	return found
 }

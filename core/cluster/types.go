@@ -9,20 +9,20 @@ import (
 // Invitation asks for a token, and returns it.
 type Invitation struct {
 	Valid   time.Duration `json:"valid"`             // in nanoseconds
-	Address string        `json:"address,omitempty"` // where this server listens for members
+	Address string        `json:"address,omitempty"` // where this server listens for nodes
 	Token   string        `json:"token,omitempty"`
 }
 
-// Status is the cluster as one member sees it. A server that is alone has no members.
+// Status is the cluster as one node sees it. A server that is alone has no nodes.
 type Status struct {
 	Nodes           []NodeStatus `json:"members"`
 	Hosts           []HostStatus `json:"hosts,omitempty"`   // not known without a majority
-	Problem         string       `json:"problem,omitempty"` // why this member cannot answer requests
-	Tolerates       int          `json:"tolerates"`         // members that may fail now without stopping writes
-	Exposed         int          `json:"exposed"`           // partitions whose replicas the ring puts on one machine
+	Problem         string       `json:"problem,omitempty"` // why this node cannot serve requests
+	Tolerates       int          `json:"tolerates"`         // nodes that may fail now without stopping writes
+	Exposed         int          `json:"exposed"`           // partitions whose replicas the ring puts on one node
 	PendingVotes    int          `json:"pendingVotes"`      // votes that are yet to be given or taken
 	PendingMoves    int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
-	PendingReplicas int64        `json:"pendingCopies"`     // copies of blobs that are missing or misplaced; -1 if not known
+	PendingReplicas int64        `json:"pendingCopies"`     // replicas of blobs that are missing or misplaced; -1 if not known
 
 	// Version is the cluster version: the lowest that any node runs. It is missing if an older program responds.
 	Version kv.Version `json:"clusterVersion,omitempty"`
@@ -48,7 +48,7 @@ type NodeStatus struct {
 	Bytes       int64    `json:"bytes"`
 }
 
-// HostStatus is the state of a member that runs instances.
+// HostStatus is the state of a node that runs instances.
 type HostStatus struct {
 	ID           string         `json:"id"`
 	Name         string         `json:"name"`
@@ -77,7 +77,7 @@ type HostInstance struct {
 	MoveError  string `json:"moveError,omitempty"`
 }
 
-// Change is a change of a member.
+// Change is a change of a node.
 type Change struct {
 	Verb  string `json:"verb"`   // cordon, drain, remove or promote; with Plan also join
 	Node  string `json:"member"` // name, address or id
@@ -91,7 +91,7 @@ type Change struct {
 	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 is that of the largest device
 }
 
-// HostOnly reports whether the change leaves the votes and the blobs of the member.
+// HostOnly reports whether the change leaves the votes and the blobs of the node.
 func (c Change) HostOnly() bool {
 	return c.Verb == "cordon" || c.Verb == "drain" && c.InstancesOnly
 }
@@ -104,6 +104,6 @@ type Plan struct {
 	Voters   int   `json:"voters"` // of the control shard
 	Replicas int   `json:"copies"` // of each blob
 
-	Instances int `json:"instances"` // that the member has
+	Instances int `json:"instances"` // that the node has
 	Volumes   int `json:"volumes"`
 }

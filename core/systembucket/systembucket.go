@@ -74,7 +74,7 @@ func system() iam.Principal {
 // Open opens the bucket, which it creates on the first start.
 func Open(ctx context.Context, c Config) (*Bucket, error) {
 	_, err := c.Buckets.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})
-	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone { // a cluster has it from its first member
+	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone { // a cluster has it from its first node
 		return nil, fmt.Errorf("bucket of machine images: %w", err)
 	}
 	s := &Bucket{objects: c.Objects, uploads: c.Uploads}
@@ -90,7 +90,7 @@ func (s *Bucket) dropUploads(ctx context.Context, alone bool) error {
 		}
 		for _, u := range page.Uploads {
 			if !alone && time.Since(u.Initiated) < 24*time.Hour {
-				continue // another member may be writing it
+				continue // another node may be writing it
 			}
 			if err := s.uploads.AbortUpload(ctx, system(), systemBucket, u.Key, u.UploadID); err != nil {
 				return fmt.Errorf("upload of a machine image that was cut off: %w", err)

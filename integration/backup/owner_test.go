@@ -32,7 +32,7 @@ func TestStoppedServerOfAnotherUser(t *testing.T) {
 	}
 	before := names()
 	for _, args := range [][]string{{"backup", place, "--data", s.Data[0], "--keys", "none"}, {"repair", s.Data[0]}} {
-		if out, err := aureole(t, nil, args...); err == nil || !strings.Contains(out, "belongs to user 65534") || !strings.Contains(out, "run it as the user that owns the folder") {
+		if out, err := aureole(t, nil, args...); err == nil || !strings.Contains(out, "belongs to user 65534") || !strings.Contains(out, "run it as the user that owns the directory") {
 			t.Errorf("%s: %v %s", args[0], err, out)
 		}
 	}

@@ -32,15 +32,15 @@ func TestComputeOnlyMember(t *testing.T) {
 			t.Errorf("member %+v", s)
 		}
 	}
-	if status := m.cli("cluster", "status"); !strings.Contains(status, "One member has all data") {
+	if status := m.cli("cluster", "status"); !strings.Contains(status, "One node has all data") {
 		t.Errorf("status:\n%s", status)
 	}
 	_, err := m.CLI("backup", "--keys", "none", t.TempDir())
-	refused(t, err, "compute-only member cannot")
+	refused(t, err, "compute-only node cannot")
 	_, err = m.CLI("ring", "add", t.TempDir())
-	refused(t, err, "compute-only member cannot")
+	refused(t, err, "compute-only node cannot")
 	_, err = m.CLI("cluster", "remove", "nobody")
-	refused(t, err, `there is no member "nobody"`)
+	refused(t, err, `there is no node "nobody"`)
 
 	must(t, a.Stop(t.Context()))
 	refused(t, a.serve("--compute-only"), "has a replica of the store")

@@ -40,7 +40,7 @@ func (m *member) removeLost(lost *member) { m.remove("--force", lost.name) }
 func (m *member) remove(args ...string) {
 	eventually(m.t, "remove", func() error {
 		out, err := m.CLI(append([]string{"cluster", "remove"}, args...)...)
-		if strings.Contains(out, "there is no member") { // an attempt with an unknown outcome has done it
+		if strings.Contains(out, "there is no node") { // an attempt with an unknown outcome has done it
 			return nil
 		}
 		return err
@@ -81,7 +81,7 @@ func TestGrowAndReplaceEveryMember(t *testing.T) {
 	wantError(t, a.Start(), "was removed")
 
 	e := d.add()
-	if out := d.cli("cluster", "plan", "drain", b.name); !strings.Contains(out, "3 voters, and 3 copies") || d.settle().Members[0].State != "active" {
+	if out := d.cli("cluster", "plan", "drain", b.name); !strings.Contains(out, "3 voters, and 3 replicas") || d.settle().Members[0].State != "active" {
 		t.Fatalf("the plan says %s", out)
 	}
 	d.cli("cluster", "drain", c.name)
@@ -213,7 +213,7 @@ func TestAnyMemberAnswers(t *testing.T) {
 		}
 		r, err := http.Get(a.Admin + "/readyz")
 		must(t, err)
-		if r.Body.Close(); r.StatusCode != 503 || !strings.Contains(a.cli("cluster", "status"), "answers no requests") {
+		if r.Body.Close(); r.StatusCode != 503 || !strings.Contains(a.cli("cluster", "status"), "serves no requests") {
 			t.Errorf("/readyz says %s, and status %s", r.Status, a.cli("cluster", "status"))
 		}
 		a.deafen()

@@ -105,7 +105,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 
 	// An instance without a mirror waits for its host, until that is given up.
 	c.powerCut(t)
-	awaitText(t, "member "+c.name+" at "+c.ip+":9002 does not answer", r.hosts[0].readiness)
+	awaitText(t, "node "+c.name+" at "+c.ip+":9002 does not respond", r.hosts[0].readiness)
 	awaitText(t, "running impaired", on[c].checks)
 	r.launch(t, nil).await(t, "running")
 	r.cluster(t, "remove", "--force", c.name)

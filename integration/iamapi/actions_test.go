@@ -191,3 +191,9 @@ root AttachUserPolicy UserName=ann PolicyArn=$p`)
 		}
 	}
 }
+
+func TestProvidersWithoutTLSNeedTheirOwnSetting(t *testing.T) {
+	const create = "root CreateOpenIDConnectProvider Url=http://id.example => "
+	newScript(t, "AUREOLE_S3_DIALECT=ceph").run(create + "!ValidationError must begin with https://")
+	newScript(t, "AUREOLE_OIDC_PLAIN_HTTP=true").run(create + "OpenIDConnectProviderArn=*/id.example")
+}

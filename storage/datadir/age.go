@@ -9,11 +9,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ErrOtherStore means that a data folder contains an older copy of its store, or the store of another server. If that
+// ErrOtherStore means that a data directory contains an older copy of its store, or the store of another server. If that
 // store were used, bodies that it does not know would be removed as orphans.
 var ErrOtherStore = errors.New("this is not the store that was served last")
 
-// Age distinguishes copies of a store. The store counts the starts of its server in a row, and the data folder counts them
+// Age distinguishes copies of a store. The store counts the starts of its server in a row, and the data directory counts them
 // in its manifest.
 type Age struct {
 	Region string `json:"region"`
@@ -29,7 +29,7 @@ func (a *Age) Learn(s kv.Shard, row, value []byte) {
 	}
 }
 
-// Check returns ErrOtherStore if the store with this age does not belong to the data folder, or is older than the one that
+// Check returns ErrOtherStore if the store with this age does not belong to the data directory, or is older than the one that
 // was served last.
 func (a *Age) Check(dir *Dir) error {
 	switch {
@@ -58,7 +58,7 @@ func readAge(ctx context.Context, store kv.Store) (a Age, err error) {
 	return a, err
 }
 
-// countStart counts a successful start in the store and then in the data folder. So after a crash between the two, the
+// countStart counts a successful start in the store and then in the data directory. So after a crash between the two, the
 // store has the higher number, which Check accepts.
 func countStart(ctx context.Context, store kv.Store, dir *Dir) error {
 	if dir.Membership() != nil {

@@ -1,13 +1,13 @@
-// Package datadir manages the first data folder: its files, the lock that reserves it for one process, and its schema.
+// Package datadir manages the first data directory: its files, the lock that reserves it for one process, and its schema.
 //
-//	DATA/aureole.json   identity and schema number of the folder
+//	DATA/aureole.json   identity and schema number of the directory
 //	DATA/NAME.copy      copies of aureole.json, aureole-device.json and node.key, which restore a damaged one
-//	DATA/LOCK           locked by the process that uses the folder
+//	DATA/LOCK           locked by the process that uses the directory
 //	DATA/store/         the transactional store (Pebble)
-//	DATA/store-log/     its replicated logs, on a member of a cluster
-//	DATA/original       tells the folder of a member from its copies
-//	DATA/blobs/         the device of this folder
-//	DATA/aureole-device.json  which device that is; other data folders have only this file and blobs/
+//	DATA/store-log/     its replicated logs, on a node of a cluster
+//	DATA/original       tells the directory of a member from its copies
+//	DATA/blobs/         the device of this directory
+//	DATA/aureole-device.json  which device that is; other data directories have only this file and blobs/
 //	DATA/node.key       encrypts stored secrets (mode 0600)
 //	DATA/credentials    the root account's keys, an AWS shared credentials file (0600)
 //	DATA/admin.sock     socket of the running server's admin API (0600)
@@ -15,10 +15,10 @@
 //	DATA/tls/           the self-signed certificate and its CA
 //	DATA/server.json    addresses of the running server
 //	DATA/snapshots/     data of running backups; removed with them
-//	DATA/aureole-restore.json  a restore to the folder is running, or was interrupted
+//	DATA/aureole-restore.json  a restore to the directory is running, or was interrupted
 //
-// Only one process at a time can use a folder. The lock belongs to the kernel, so a killed process leaves none behind. A
-// folder with a newer schema is refused and not changed. A folder with an older one is migrated in steps, which can be
+// Only one process at a time can use a directory. The lock belongs to the kernel, so a killed process leaves none behind. A
+// directory with a newer schema is refused and not changed. A directory with an older one is migrated in steps, which can be
 // repeated after a crash. Files are written durably and atomically.
 //
 // [OpenStore] and [OpenDevices] open the store and the devices that the data directories of a server hold. Neither takes an
@@ -47,13 +47,13 @@ import (
 
 // Errors of this package. Returned errors wrap them.
 var (
-	// ErrInUse means that another process has locked the folder.
-	ErrInUse = errors.New("data folder is in use by another process")
-	// ErrNewerSchema means that a newer version of the program wrote the folder.
-	ErrNewerSchema = errors.New("data folder was written by a newer version")
-	// ErrForeign means that the folder contains other files.
-	ErrForeign = errors.New("not a data folder of aureole")
-	// ErrNoServer means that no server runs on the folder.
+	// ErrInUse means that another process has locked the directory.
+	ErrInUse = errors.New("data directory is in use by another process")
+	// ErrNewerSchema means that a newer version of the program wrote the directory.
+	ErrNewerSchema = errors.New("data directory was written by a newer version")
+	// ErrForeign means that the directory contains other files.
+	ErrForeign = errors.New("not a data directory of aureole")
+	// ErrNoServer means that no server runs on the directory.
 	ErrNoServer = errors.New("no server runs")
 )
 
@@ -70,14 +70,14 @@ type Manifest struct {
 	// Starts is the number of starts of the server, which its store counts as well. 0 means unknown.
 	Starts int64 `json:"starts,omitempty"`
 
-	// Member is set if the server is a member of a cluster.
-	Member *Membership `json:"member,omitempty"`
+	// Membership is set if the server is a node of a cluster.
+	Membership *Membership `json:"member,omitempty"`
 
-	// Spares are the folders that have or had a copy of the store, if it has several.
-	Spares []string `json:"spares,omitempty"`
+	// StoreReplicas are the directories that have or had a replica of the store, if it has several.
+	StoreReplicas []string `json:"spares,omitempty"`
 }
 
-// Dir is a data folder that this process has locked.
+// Dir is a data directory that this process has locked.
 type Dir struct {
 	path     string
 	lock     *os.File
@@ -85,11 +85,11 @@ type Dir struct {
 	fresh    bool
 }
 
-// Open locks a data folder. It makes the folder if it is missing or empty, and migrates it if it has an older schema. The
+// Open locks a data directory. It makes the directory if it is missing or empty, and migrates it if it has an older schema. The
 // caller must call Close.
 func Open(path string) (*Dir, error) { return open(path, current()) }
 
-// OpenExisting is like Open, but fails if there is no data folder.
+// OpenExisting is like Open, but fails if there is no data directory.
 func OpenExisting(path string) (*Dir, error) {
 	d := Dir{path: path}
 	if err := d.readManifest(current()); err != nil {
@@ -104,7 +104,7 @@ func OpenExisting(path string) (*Dir, error) {
 	return Open(path)
 }
 
-// CheckOwner returns an error if root runs a command on the folder of a server that runs as another user. That server
+// CheckOwner returns an error if root runs a command on the directory of a server that runs as another user. That server
 // could not use files that root makes there: the kernel does not allow hard links to files of other users, so later
 // backups would lack them. And root would follow symbolic links that the other user has made.
 func CheckOwner(path string) error {
@@ -120,11 +120,11 @@ func CheckOwner(path string) error {
 
 // open is like Open with the given layout. Tests use it for older and newer schemas.
 func open(path string, l layout) (_ *Dir, err error) {
-	if err := makeFolder(path); err != nil {
-		return nil, fmt.Errorf("data folder: %w", err)
+	if err := makeDataDir(path); err != nil {
+		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	d := &Dir{path: path}
-	// Read the manifest before making the lock file, so that other and newer folders are not changed.
+	// Read the manifest before making the lock file, so that other and newer directories are not changed.
 	if err := d.readManifest(l); err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func open(path string, l layout) (_ *Dir, err error) {
 			d.Close()
 		}
 	}()
-	// Read it again under the lock, because another process may have made or migrated the folder meanwhile.
+	// Read it again under the lock, because another process may have made or migrated the directory meanwhile.
 	if err := d.readManifest(l); err != nil {
 		return nil, err
 	}
@@ -153,26 +153,26 @@ func open(path string, l layout) (_ *Dir, err error) {
 	return d, nil
 }
 
-// Path returns the path of the folder.
+// Path returns the path of the directory.
 func (d *Dir) Path() string { return d.path }
 
 // ID returns the id of the server, which is chosen on the first start.
 func (d *Dir) ID() string { return d.manifest.ID }
 
-// Fresh reports whether Open has made the folder.
+// Fresh reports whether Open has made the directory.
 func (d *Dir) Fresh() bool { return d.fresh }
 
-// Store returns the folder of the store.
+// Store returns the directory of the store.
 func (d *Dir) Store() string { return StoreDir(d.path) }
 
-// Snapshots returns the folder for snapshots of the store. They are removed when the process that made them ends, or on
+// Snapshots returns the directory for snapshots of the store. They are removed when the process that made them ends, or on
 // the next start.
 func (d *Dir) Snapshots() string { return filepath.Join(d.path, "snapshots") }
 
-// Machines returns the folder for the disks, consoles and cached images of instances.
-func (d *Dir) Machines() string { return filepath.Join(d.path, "machines") }
+// Instances returns the directory for the disks, consoles and cached images of instances.
+func (d *Dir) Instances() string { return filepath.Join(d.path, "machines") }
 
-// TLS returns the folder of the self-signed certificate.
+// TLS returns the directory of the self-signed certificate.
 func (d *Dir) TLS() string { return TLSDir(d.path) }
 
 // InstanceIdentity returns the file with the key and the certificate for identity documents of instances.
@@ -181,13 +181,13 @@ func (d *Dir) InstanceIdentity() string { return filepath.Join(d.path, "instance
 // Credentials returns the file with the root account's keys.
 func (d *Dir) Credentials() string { return CredentialsFile(d.path) }
 
-// CredentialsFile returns the file with the root account's keys in the data folder path.
+// CredentialsFile returns the file with the root account's keys in the data directory path.
 func CredentialsFile(path string) string { return filepath.Join(path, "credentials") }
 
-// TLSDir returns the folder of the self-signed certificate in the data folder path.
+// TLSDir returns the directory of the self-signed certificate in the data directory path.
 func TLSDir(path string) string { return filepath.Join(path, "tls") }
 
-// DeviceDir returns the folder of the device in a data folder, which may be the first or any other.
+// DeviceDir returns the directory of the device in a data directory, which may be the first or any other.
 func DeviceDir(path string) string { return filepath.Join(path, "blobs") }
 
 // NodeKey returns the key that encrypts stored secrets. It generates one on the first start.
@@ -218,7 +218,7 @@ func (d *Dir) removeAdminToken() error {
 	return err
 }
 
-// Close unlocks the folder.
+// Close unlocks the directory.
 func (d *Dir) Close() error {
 	if d.lock == nil {
 		return nil
@@ -233,40 +233,40 @@ func (d *Dir) readManifest(l layout) error {
 		return fmt.Errorf("%s: %w: a restore into it was not finished; run aureole restore again", d.path, ErrForeign)
 	}
 	name := filepath.Join(d.path, "aureole.json")
-	data, err := readKept(name, d.lock != nil)
+	data, err := readWithCopy(name, d.lock != nil)
 	if errors.Is(err, fs.ErrNotExist) {
 		d.fresh = true
 		return d.checkEmpty()
 	}
 	if err != nil {
-		return fmt.Errorf("data folder: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	var m Manifest
 	if err := json.Unmarshal(data, &m); err != nil || m.Schema < 1 {
 		return fmt.Errorf("%s: %w: aureole.json is damaged; restore it from a backup", d.path, ErrForeign)
 	}
-	if m.Schema > l.schema && (m.Schema != memberSchema || m.Member == nil) {
+	if m.Schema > l.schema && (m.Schema != nodeSchema || m.Membership == nil) {
 		return fmt.Errorf("%s: %w: its schema is %d, this program knows up to %d", d.path, ErrNewerSchema, m.Schema, l.schema)
 	}
 	d.manifest, d.fresh = m, false
 	return nil
 }
 
-// checkEmpty returns an error if the folder has other content, for example because --data is mistyped. Files that a first
+// checkEmpty returns an error if the directory has other content, for example because --data is mistyped. Files that a first
 // start makes before the manifest are allowed.
 func (d *Dir) checkEmpty() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
-		return fmt.Errorf("data folder: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.TrimSuffix(e.Name(), ".copy") == deviceFile }) {
-		return fmt.Errorf("%s: %w: it holds a device, but aureole.json is missing; restore that file from a backup, or name the server's first folder first", d.path, ErrForeign)
+		return fmt.Errorf("%s: %w: it holds a device, but aureole.json is missing; restore that file from a backup, or name the server's first directory first", d.path, ErrForeign)
 	}
 	for _, e := range entries {
 		switch e.Name() {
 		case "LOCK", "lost+found", "aureole.json.tmp", "aureole.json.copy", "aureole.json.copy.tmp":
 		default:
-			return fmt.Errorf("%s: %w: it holds %q but no aureole.json; give an empty folder", d.path, ErrForeign, e.Name())
+			return fmt.Errorf("%s: %w: it holds %q but no aureole.json; give an empty directory", d.path, ErrForeign, e.Name())
 		}
 	}
 	return nil
@@ -277,7 +277,7 @@ func (d *Dir) writeManifest() error {
 	if err != nil {
 		return err
 	}
-	return writeKept(filepath.Join(d.path, "aureole.json"), append(data, '\n'), 0o600)
+	return writeWithCopy(filepath.Join(d.path, "aureole.json"), append(data, '\n'), 0o600)
 }
 
 // lockFile locks a file. It returns ErrInUse if another process has the lock.
@@ -309,11 +309,11 @@ func secret(name string, mustExist bool) (string, error) {
 	var b [32]byte
 	rand.Read(b[:])
 	s = hex.EncodeToString(b[:])
-	return s, writeKept(name, []byte(s+"\n"), 0o600)
+	return s, writeWithCopy(name, []byte(s+"\n"), 0o600)
 }
 
 func readSecret(name string) (string, error) {
-	data, err := readKept(name, true)
+	data, err := readWithCopy(name, true)
 	if err != nil {
 		return "", err
 	}

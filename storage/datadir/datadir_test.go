@@ -25,10 +25,10 @@ func TestOpenTwiceIsRefusedAndReleasedByClose(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "data")
 	d := mustOpen(t, path, current())
 	if !d.Fresh() || d.ID() == "" {
-		t.Errorf("fresh folder: Fresh=%v ID=%q", d.Fresh(), d.ID())
+		t.Errorf("fresh directory: Fresh=%v ID=%q", d.Fresh(), d.ID())
 	}
 	if _, err := Open(path); !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), path) {
-		t.Errorf("second open: %v, want ErrInUse naming the folder", err)
+		t.Errorf("second open: %v, want ErrInUse naming the directory", err)
 	}
 	d.Close()
 	e := mustOpen(t, path, current())
@@ -82,7 +82,7 @@ func TestDamagedSecret(t *testing.T) {
 	}
 }
 
-func TestForeignFolderStaysUntouched(t *testing.T) {
+func TestForeignDirectoryStaysUntouched(t *testing.T) {
 	for name, content := range map[string]string{"holiday.jpg": "x", "aureole.json": "{", "aureole.json ": "x"} {
 		path := t.TempDir()
 		if err := os.WriteFile(filepath.Join(path, name), []byte(content), 0o600); err != nil {
@@ -92,7 +92,7 @@ func TestForeignFolderStaysUntouched(t *testing.T) {
 			t.Errorf("%q: %v, want ErrForeign", name, err)
 		}
 		if entries, _ := os.ReadDir(path); len(entries) != 1 {
-			t.Errorf("%q: the folder was changed: %v", name, entries)
+			t.Errorf("%q: the directory was changed: %v", name, entries)
 		}
 	}
 }
@@ -140,7 +140,7 @@ func TestMigrationRunsEachStepOnceInOrder(t *testing.T) {
 	}
 	mustOpen(t, path, l).Close()
 	if len(ran) != 4 {
-		t.Error("a migrated folder was migrated again")
+		t.Error("a migrated directory was migrated again")
 	}
 }
 
@@ -173,7 +173,7 @@ func TestClaimDevice(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "disk")
 	mine := Device{Region: "r1", ID: 2}
 	if err := ClaimDevice(path, mine, false); !errors.Is(err, ErrDeviceMissing) {
-		t.Errorf("absent folder: %v", err)
+		t.Errorf("absent directory: %v", err)
 	}
 	if err := ClaimDevice(path, mine, true); err != nil {
 		t.Fatal(err)
@@ -189,14 +189,14 @@ func TestClaimDevice(t *testing.T) {
 	// A disk that is not mounted leaves an empty mount point.
 	empty := t.TempDir()
 	if err := ClaimDevice(empty, mine, false); !errors.Is(err, ErrDeviceMissing) {
-		t.Errorf("empty folder: %v", err)
+		t.Errorf("empty directory: %v", err)
 	}
 	// Somebody else's blobs are not taken over.
 	if err := os.Mkdir(DeviceDir(empty), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if err := ClaimDevice(empty, mine, true); !errors.Is(err, ErrForeign) {
-		t.Errorf("folder with blobs: %v", err)
+		t.Errorf("directory with blobs: %v", err)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestStartedIsRemembered(t *testing.T) {
 	path := t.TempDir()
 	d := mustOpen(t, path, current())
 	if d.Started() {
-		t.Error("a fresh folder was started")
+		t.Error("a fresh directory was started")
 	}
 	if _, err := d.NodeKey(); err != nil {
 		t.Fatal(err)
@@ -218,8 +218,8 @@ func TestStartedIsRemembered(t *testing.T) {
 	}
 }
 
-// A folder that others may write into, as the operator made it, would let them answer the commands of the admin API.
-func TestFoldersAreClosedToOthers(t *testing.T) {
+// A directory that others may write into, as the operator made it, would let them answer the commands of the admin API.
+func TestDirectoriesAreClosedToOthers(t *testing.T) {
 	store, device := filepath.Join(t.TempDir(), "store"), filepath.Join(t.TempDir(), "device")
 	check := func(path string, want fs.FileMode) {
 		t.Helper()

@@ -12,23 +12,23 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrDeviceMissing means that the folder of a known device is missing or empty, as if its disk is not mounted. It must not
+// ErrDeviceMissing means that the directory of a known device is missing or empty, as if its disk is not mounted. It must not
 // be used as a new device, because the data on the old one would be forgotten.
-var ErrDeviceMissing = errors.New("the device's folder is missing or empty; is its disk mounted?")
+var ErrDeviceMissing = errors.New("the device's directory is missing or empty; is its disk mounted?")
 
-// deviceFile is the file that identifies the device of a data folder. It is next to blobs/.
+// deviceFile is the file that identifies the device of a data directory. It is next to blobs/.
 const deviceFile = "aureole-device.json"
 
-// Device identifies the device in a data folder.
+// Device identifies the device in a data directory.
 type Device struct {
-	Region string `json:"region"` // ID of the first data folder
+	Region string `json:"region"` // ID of the first data directory
 	ID     uint16 `json:"device"`
 }
 
-// ReadDevice returns the device in a data folder. It returns fs.ErrNotExist if there is none.
+// ReadDevice returns the device in a data directory. It returns fs.ErrNotExist if there is none.
 func ReadDevice(path string) (Device, error) {
 	var d Device
-	data, err := readKept(filepath.Join(path, deviceFile), true)
+	data, err := readWithCopy(filepath.Join(path, deviceFile), true)
 	if err != nil {
 		return d, err
 	}
@@ -38,7 +38,7 @@ func ReadDevice(path string) (Device, error) {
 	return d, nil
 }
 
-// ClaimDevice checks that the data folder at path contains the device want. If the folder is empty, it becomes that device
+// ClaimDevice checks that the data directory at path contains the device want. If the directory is empty, it becomes that device
 // if mayCreate is true; otherwise the error is ErrDeviceMissing.
 func ClaimDevice(path string, want Device, mayCreate bool) error {
 	have, err := ReadDevice(path)
@@ -51,7 +51,7 @@ func ClaimDevice(path string, want Device, mayCreate bool) error {
 	case have.ID != want.ID:
 		return fmt.Errorf("%s: %w: it holds device %d, not %d", path, ErrForeign, have.ID, want.ID)
 	default:
-		closeFolder(path)
+		restrictDataDir(path)
 		data, err := os.ReadFile(filepath.Join(path, deviceFile))
 		if err != nil {
 			return err
@@ -68,19 +68,19 @@ func ClaimDevice(path string, want Device, mayCreate bool) error {
 	if err != nil {
 		return err
 	}
-	return writeKept(filepath.Join(path, deviceFile), append(data, '\n'), 0o600)
+	return writeWithCopy(filepath.Join(path, deviceFile), append(data, '\n'), 0o600)
 }
 
-// PrepareDevice checks that the data folder at path exists and can be written, and that it contains a device or can become
+// PrepareDevice checks that the data directory at path exists and can be written, and that it contains a device or can become
 // one. Call it before the device is added to the ring.
 func PrepareDevice(path string) error {
 	if _, err := ReadDevice(path); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 		return err
 	}
 	if _, err := os.Stat(DeviceDir(path)); err == nil {
-		return fmt.Errorf("%s: %w: it has a blobs folder but no %s", path, ErrForeign, deviceFile)
+		return fmt.Errorf("%s: %w: it has a blobs directory but no %s", path, ErrForeign, deviceFile)
 	}
-	if err := makeFolder(path); err != nil {
+	if err := makeDataDir(path); err != nil {
 		return fmt.Errorf("device: %w", err)
 	}
 	probe, err := os.CreateTemp(path, ".aureole-probe-*")
@@ -96,7 +96,7 @@ func UnclaimDevice(path string) error {
 	return errors.Join(os.Remove(copyName(name)), os.Remove(name))
 }
 
-// Started reports whether a server has ever started successfully on this folder. From then on, its devices must exist.
+// Started reports whether a server has ever started successfully on this directory. From then on, its devices must exist.
 func (d *Dir) Started() bool { return d.manifest.Started }
 
 // SetStarted records a successful start. starts is the number of starts in the store; 0 means unknown. The start has
@@ -135,7 +135,7 @@ func SizeGiB(path string) float64 {
 	}
 }
 
-// SameFileSystem reports whether two folders exist on the same file system.
+// SameFileSystem reports whether two directories exist on the same file system.
 func SameFileSystem(a, b string) bool {
 	var x, y unix.Stat_t
 	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev

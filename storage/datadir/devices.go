@@ -149,7 +149,7 @@ func (ds *Devices) Add(ctx context.Context, path, zone string, weight float64) (
 	return id, err
 }
 
-// prepareRing is for the first start of a member that has joined. From then on, copies are kept on different machines even if
+// prepareRing is for the first start of a node that has joined. From then on, replicas are kept on different nodes even if
 // these differ in size. Devices that an interrupted first start has added get their weight.
 func (ds *Devices) prepareRing(ctx context.Context) error {
 	if !ds.cfg.Joined || len(ds.cfg.DataDirs) == 0 || ds.dir.Started() {
@@ -171,7 +171,7 @@ func (ds *Devices) prepareRing(ctx context.Context) error {
 	return err
 }
 
-// openDevice opens the device of a data folder. If the folder of a known device is empty, its disk is probably not
+// openDevice opens the device of a data directory. If the directory of a known device is empty, its disk is probably not
 // mounted, so this is an error. A device is new only on the first start, or if its weight is 0, which is the case while
 // AddDevice adds it.
 func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.Device, err error) {
@@ -193,13 +193,13 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 	_, was := os.Stat(dir)
 	dev, err := blobpool.OpenLocal(ctx, blob.Options{Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob")})
 	if err != nil && mayCreate && errors.Is(was, fs.ErrNotExist) {
-		// The device could not be made. Leave the folder as it was, for another try.
+		// The device could not be made. Leave the directory as it was, for another try.
 		err = errors.Join(err, os.RemoveAll(dir), UnclaimDevice(d.Hint))
 	}
 	return dev, err
 }
 
-// describe describes the device of a data folder on this machine.
+// describe describes the device of a data directory on this machine.
 func (ds *Devices) describe(path, zone string, weight float64) ring.Device {
 	if weight == 0 {
 		weight = SizeGiB(path)
@@ -207,8 +207,8 @@ func (ds *Devices) describe(path, zone string, weight float64) ring.Device {
 	return ring.Device{Node: ds.dir.ID(), Zone: cmp.Or(zone, ds.cfg.Zone), Name: filepath.Base(path), Hint: path, Weight: weight}
 }
 
-// matchDirs checks that every --data folder is a device. It adds new ones and updates the paths of moved ones. Devices
-// that were added to the running server need no --data, because the ring knows their folders.
+// matchDirs checks that every --data directory is a device. It adds new ones and updates the paths of moved ones. Devices
+// that were added to the running server need no --data, because the ring knows their directories.
 func (ds *Devices) matchDirs(ctx context.Context) error {
 	for _, path := range ds.cfg.DataDirs {
 		if ds.deviceAt(path) != nil {
@@ -260,7 +260,7 @@ func (ds *Devices) SharedDisk(path string) string {
 			return ""
 		}
 		if SameFileSystem(d.Hint, path) {
-			return fmt.Sprintf("%s and %s are on one file system: copies on both are lost together when its disk fails", path, d.Hint)
+			return fmt.Sprintf("%s and %s are on one file system: replicas on both are lost together when its disk fails", path, d.Hint)
 		}
 	}
 	return ""
@@ -269,15 +269,15 @@ func (ds *Devices) SharedDisk(path string) string {
 // checkQuorum returns an error if too few devices are open to make writes durable; an operator must then check the missing
 // ones. If there are enough, the server starts, and devices that stay missing are marked as failed after some time.
 func (ds *Devices) checkQuorum() error {
-	if up, need := ds.writable(); up < need && ds.cfg.Store.Alone() { // other members may be starting too
+	if up, need := ds.writable(); up < need && ds.cfg.Store.Alone() { // other nodes may be starting too
 		err := fmt.Errorf("only %d of %d devices could be opened and %d are needed", up, len(ds.Manager.Ring().All()), need)
 		ds.openErrors.Range(func(_, why any) bool {
 			err = fmt.Errorf("%w; %w", err, why.(error))
 			return true
 		})
-		ways := "give an empty folder on another disk by a further --data"
+		ways := "give an empty directory on another disk by a further --data"
 		if up > 0 {
-			ways += fmt.Sprintf(", or keep fewer copies by --replicas %d", 2*up-1) // of which up are a majority
+			ways += fmt.Sprintf(", or keep fewer replicas by --replicas %d", 2*up-1) // of which up are a majority
 		}
 		return fmt.Errorf("%w; to start without what is missing, %s", err, ways)
 	}
@@ -315,7 +315,7 @@ func (ds *Devices) unusable() []string {
 		case u.Device.State == ring.Failed:
 			what = fmt.Sprintf("is marked failed: aureole ring activate %d takes it back, aureole ring remove %d forgets it", id, id)
 		case u.Device.Node != ds.dir.ID():
-			continue // its member reports it
+			continue // its node reports it
 		case !u.Attached:
 			what = fmt.Sprintf("is missing: mount its disk, then run aureole ring activate %d", id)
 		case u.Health == blobpool.Broken:

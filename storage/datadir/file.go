@@ -29,7 +29,7 @@ func WriteFile(name string, data []byte, mode fs.FileMode) (err error) {
 	return Rename(tmp, name)
 }
 
-// Rename renames a file or folder durably, within its folder.
+// Rename renames a file or directory durably, within its directory.
 func Rename(from, to string) error {
 	if err := os.Rename(from, to); err != nil {
 		return err
@@ -79,7 +79,7 @@ func (d *Dir) RemoveServer() error {
 	return err
 }
 
-// ReadServer reads server.json in the data folder path. It returns fs.ErrNotExist if no server is running.
+// ReadServer reads server.json in the data directory path. It returns fs.ErrNotExist if no server is running.
 func ReadServer(path string) (Server, error) {
 	var s Server
 	data, err := os.ReadFile(filepath.Join(path, "server.json"))
@@ -92,19 +92,19 @@ func ReadServer(path string) (Server, error) {
 	return s, nil
 }
 
-// makeFolder makes a data folder. If the folder exists, it removes the write permission of other users.
-func makeFolder(path string) error {
+// makeDataDir makes a data directory. If the directory exists, it removes the write permission of other users.
+func makeDataDir(path string) error {
 	err := os.MkdirAll(path, 0o700)
 	if err == nil {
-		closeFolder(path)
+		restrictDataDir(path)
 	}
 	return err
 }
 
-// closeFolder removes the write permission of other users from a data folder. They could replace files, or answer admin
-// commands while no server runs. If the folder belongs to another user, as may be the case in a container, it is not
+// restrictDataDir removes the write permission of other users from a data directory. They could replace files, or respond to admin
+// commands while no server runs. If the directory belongs to another user, as may be the case in a container, it is not
 // changed.
-func closeFolder(path string) {
+func restrictDataDir(path string) {
 	const others = 0o022
 	if fi, err := os.Stat(path); err == nil && fi.Mode().Perm()&others != 0 {
 		_ = os.Chmod(path, fi.Mode()&^others)

@@ -8,7 +8,7 @@ type layout struct {
 	steps  []step
 }
 
-// step migrates a folder from schema from to from+1. It must be possible to repeat it after a crash: the new schema number
+// step migrates a directory from schema from to from+1. It must be possible to repeat it after a crash: the new schema number
 // is written only after the step.
 type step struct {
 	from int
@@ -16,7 +16,7 @@ type step struct {
 	run  func(dir string) error
 }
 
-// current returns the layout of this version. To change the folder's layout, increase schema and add a step. Changes in
+// current returns the layout of this version. To change the directory's layout, increase schema and add a step. Changes in
 // the store need no step, because its records have schema numbers of their own.
 func current() layout { return layout{schema: 1} }
 

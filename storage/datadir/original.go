@@ -26,7 +26,7 @@ func birth(name string) (string, error) {
 	return fmt.Sprintf("inode %d\n", s.Ino), nil
 }
 
-// Copied reports whether the folder is a copy of the one for which MarkOriginal was called last. In doubt it is.
+// Copied reports whether the directory is a copy of the one for which MarkOriginal was called last. In doubt it is.
 func (d *Dir) Copied() bool {
 	name := filepath.Join(d.path, originalFile)
 	recorded, err := os.ReadFile(name)
@@ -37,7 +37,7 @@ func (d *Dir) Copied() bool {
 	return err != nil || born != string(recorded)
 }
 
-// MarkOriginal makes Copied false for this folder, and true for its copies. An earlier copy is told even if it is written
+// MarkOriginal makes Copied false for this directory, and true for its copies. An earlier copy is told even if it is written
 // into the existing files.
 func (d *Dir) MarkOriginal() error {
 	name := filepath.Join(d.path, originalFile)

@@ -10,19 +10,19 @@ import (
 	"time"
 )
 
-// restoreFile marks a folder to which a backup is being restored. No server starts on a folder that has this file.
+// restoreFile marks a directory to which a backup is being restored. No server starts on a directory that has this file.
 const restoreFile = "aureole-restore.json"
 
-// ErrNotEmpty means that a folder for a restore is not empty.
-var ErrNotEmpty = errors.New("the folder is not empty; a backup is restored into empty ones only")
+// ErrNotEmpty means that a directory for a restore is not empty.
+var ErrNotEmpty = errors.New("the directory is not empty; a backup is restored into empty ones only")
 
-// Restore is a set of data folders to which a backup is being restored.
+// Restore is a set of data directories to which a backup is being restored.
 type Restore struct {
 	paths []string
 	lock  *os.File
 }
 
-// BeginRestore prepares data folders for a restore. They must be missing or empty, or left by an interrupted restore,
+// BeginRestore prepares data directories for a restore. They must be missing or empty, or left by an interrupted restore,
 // whose files it removes. The caller must call Close.
 func BeginRestore(paths []string, backup string) (_ *Restore, err error) {
 	for _, path := range paths {
@@ -36,15 +36,15 @@ func BeginRestore(paths []string, backup string) (_ *Restore, err error) {
 		return nil, err
 	}
 	for i, path := range paths {
-		if err := makeFolder(path); err != nil {
-			return nil, errors.Join(fmt.Errorf("data folder: %w", err), r.Close())
+		if err := makeDataDir(path); err != nil {
+			return nil, errors.Join(fmt.Errorf("data directory: %w", err), r.Close())
 		}
 		if i == 0 {
 			if r.lock, err = lockFile(filepath.Join(path, "LOCK")); err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
 		}
-		// Write the mark first and remove it last, because it means that everything else in the folder may be removed.
+		// Write the mark first and remove it last, because it means that everything else in the directory may be removed.
 		err := WriteFile(filepath.Join(path, restoreFile), append(mark, '\n'), 0o600)
 		if err == nil {
 			err = removeRest(path)
@@ -56,14 +56,14 @@ func BeginRestore(paths []string, backup string) (_ *Restore, err error) {
 	return r, nil
 }
 
-// checkRestorable returns an error if a folder has content that no restore has written.
+// checkRestorable returns an error if a directory has content that no restore has written.
 func checkRestorable(path string) error {
 	entries, err := os.ReadDir(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("data folder: %w", err)
+		return fmt.Errorf("data directory: %w", err)
 	}
 	if _, err := os.Stat(filepath.Join(path, restoreFile)); err == nil {
 		return nil
@@ -96,19 +96,19 @@ func removeRest(path string) error {
 	return nil
 }
 
-// Finish writes the manifest m to the first folder and ends the restore.
+// Finish writes the manifest m to the first directory and ends the restore.
 func (r *Restore) Finish(m Manifest) error {
-	m.Started = true     // the devices exist and are required from now on
-	m.Starts = 0         // unknown, because the original server may have been started again since the backup
-	m.Spares = nil       // a restore writes one copy of the store
-	if m.Member != nil { // the backup of a cluster becomes a single server
-		m.Member, m.Schema = nil, current().schema
+	m.Started = true         // the devices exist and are required from now on
+	m.Starts = 0             // unknown, because the original server may have been started again since the backup
+	m.StoreReplicas = nil    // a restore writes one replica of the store
+	if m.Membership != nil { // the backup of a cluster becomes a single server
+		m.Membership, m.Schema = nil, current().schema
 	}
 	d := Dir{path: r.paths[0], manifest: m}
 	if err := d.writeManifest(); err != nil {
 		return err
 	}
-	// Remove the mark of the first folder last, because a server can start after that.
+	// Remove the mark of the first directory last, because a server can start after that.
 	for i := len(r.paths) - 1; i >= 0; i-- {
 		if err := errors.Join(os.Remove(filepath.Join(r.paths[i], restoreFile)), syncDir(r.paths[i])); err != nil {
 			return err
@@ -117,7 +117,7 @@ func (r *Restore) Finish(m Manifest) error {
 	return nil
 }
 
-// Close unlocks the folders. If Finish was not called, they can only be used for another restore.
+// Close unlocks the directories. If Finish was not called, they can only be used for another restore.
 func (r *Restore) Close() error {
 	if r.lock == nil {
 		return nil
@@ -125,7 +125,7 @@ func (r *Restore) Close() error {
 	return r.lock.Close()
 }
 
-// ReadManifest reads aureole.json in the data folder path.
+// ReadManifest reads aureole.json in the data directory path.
 func ReadManifest(path string) (Manifest, error) {
 	d := Dir{path: path}
 	if err := d.readManifest(current()); err != nil {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// adminSocket is the UNIX socket of the admin API in the data folder. Only root and the user of the server can connect to
+// adminSocket is the UNIX socket of the admin API in the data directory. Only root and the user of the server can connect to
 // it or replace it, so neither side needs further authentication.
 const adminSocket = "admin.sock"
 
@@ -22,7 +22,7 @@ const adminSocket = "admin.sock"
 const maxSocketPath = 103
 
 // ListenAdmin listens on the socket of the admin API. It replaces a socket that a killed server has left, which is safe
-// because the folder is locked.
+// because the directory is locked.
 func (d *Dir) ListenAdmin(ctx context.Context) (net.Listener, error) {
 	name := filepath.Join(d.path, adminSocket)
 	if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -62,7 +62,7 @@ func (s *socketListener) Close() error {
 	return err
 }
 
-// DialAdmin connects to the admin API of the server on the data folder path. It returns ErrNoServer if no server runs
+// DialAdmin connects to the admin API of the server on the data directory path. It returns ErrNoServer if no server runs
 // there.
 func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 	var c net.Conn
@@ -73,7 +73,7 @@ func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED): // the server was stopped or killed
 		if _, missing := os.Stat(filepath.Join(path, "aureole.json")); errors.Is(missing, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s is no data folder of a server that was started; name it by --data or AUREOLE_DATA", path)
+			return nil, fmt.Errorf("%s is no data directory of a server that was started; name it by --data or AUREOLE_DATA", path)
 		}
 		return nil, fmt.Errorf("%w on %s; start it with: aureole serve --data %s", ErrNoServer, path, path)
 	case err != nil:
@@ -82,14 +82,14 @@ func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 	return c, nil
 }
 
-// withSocketPath calls f with a path of the admin socket that is short enough for an address. If the folder's path is too
-// long, it uses the descriptor of the open folder in /proc.
-func withSocketPath(folder string, f func(path string) error) error {
-	path := filepath.Join(folder, adminSocket)
+// withSocketPath calls f with a path of the admin socket that is short enough for an address. If the directory's path is too
+// long, it uses the descriptor of the open directory in /proc.
+func withSocketPath(dataDir string, f func(path string) error) error {
+	path := filepath.Join(dataDir, adminSocket)
 	if len(path) <= maxSocketPath {
 		return f(path)
 	}
-	dir, err := os.Open(folder)
+	dir, err := os.Open(dataDir)
 	if err != nil {
 		return err
 	}

@@ -11,13 +11,13 @@ import (
 	"testing"
 )
 
-// The address of a UNIX socket has 108 bytes; the folder may have a longer name.
+// The address of a UNIX socket has 108 bytes; the directory may have a longer name.
 func TestAdminSocket(t *testing.T) {
 	ctx := context.Background()
 	for _, name := range []string{"d", strings.Repeat("long/", 60) + "d"} {
 		path := filepath.Join(t.TempDir(), name)
-		if _, err := DialAdmin(ctx, path); err == nil || !strings.Contains(err.Error(), "no data folder") {
-			t.Errorf("without a folder: %v", err)
+		if _, err := DialAdmin(ctx, path); err == nil || !strings.Contains(err.Error(), "no data directory") {
+			t.Errorf("without a directory: %v", err)
 		}
 		d := mustOpen(t, path, current())
 		if _, err := DialAdmin(ctx, path); !errors.Is(err, ErrNoServer) {

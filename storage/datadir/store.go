@@ -14,13 +14,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
-// NewestCopies returns the folders of the copies of a stopped server's store that are known to have all commits.
-func NewestCopies(dir *Dir) []string {
+// NewestReplicas returns the directories of the replicas of a stopped server's store that are known to have all commits.
+func NewestReplicas(dir *Dir) []string {
 	dirs := []string{dir.Store()}
-	if len(dir.Spares()) == 0 {
+	if len(dir.StoreReplicas()) == 0 {
 		return dirs
 	}
-	for _, path := range dir.OtherSpares() {
+	for _, path := range dir.OtherStoreReplicas() {
 		dirs = append(dirs, StoreDir(path))
 	}
 	return mirrorfs.Newest(dirs)
@@ -54,10 +54,10 @@ type StoreConfig struct {
 type Store struct {
 	KV *cluster.Store
 
-	dir    *Dir
-	cfg    StoreConfig
-	mirror *mirrorfs.FS // nil if the store has one replica
-	spares []string     // the other data directories that have a replica
+	dir       *Dir
+	cfg       StoreConfig
+	mirror    *mirrorfs.FS // nil if the store has one replica
+	otherDirs []string     // the other data directories that have a replica
 }
 
 // OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last, or
@@ -98,7 +98,7 @@ func (s *Store) RecordStart(ctx context.Context) error {
 	if err := countStart(ctx, s.KV, s.dir); err != nil {
 		return err
 	}
-	s.WriteSpares()
+	s.ReplicateIdentity()
 	return nil
 }
 
@@ -108,7 +108,7 @@ func (s *Store) Warnings() []string {
 	var found []string
 	for _, d := range s.KV.Damaged() {
 		if !s.KV.Alone() {
-			found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read here; replace this member", d))
+			found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read here; replace this node", d))
 			continue
 		}
 		found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read; stop the server and run aureole repair %s", d, s.dir.Path()))
@@ -124,68 +124,68 @@ func (s *Store) Warnings() []string {
 	return found
 }
 
-// mirrorStore makes c the configuration of a store with three copies, if the server has or is to get them.
+// mirrorStore makes c the configuration of a store with three replicas, if the server has or is to get them.
 func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
-	copies := s.cfg.Replicas
+	replicas := s.cfg.Replicas
 	switch {
-	case s.dir.Membership() != nil: // the other members have the copies
-		copies = 1
-	case copies != 0 || len(s.cfg.DataDirs) < mirrorfs.Replicas || len(s.dir.Spares()) > 0:
+	case s.dir.Membership() != nil: // the other nodes have the replicas
+		replicas = 1
+	case replicas != 0 || len(s.cfg.DataDirs) < mirrorfs.Replicas || len(s.dir.StoreReplicas()) > 0:
 	case !s.dir.Started():
-		copies = mirrorfs.Replicas
+		replicas = mirrorfs.Replicas
 	default:
-		s.cfg.Logger.Warn("the store is only in the first data folder; --store-copies 3 keeps it on three, and --store-copies 1 ends this warning")
+		s.cfg.Logger.Warn("the store is only in the first data directory; --store-replicas 3 keeps it on three, and --store-replicas 1 ends this warning")
 	}
-	if len(s.dir.Spares()) == 0 && copies != mirrorfs.Replicas {
+	if len(s.dir.StoreReplicas()) == 0 && replicas != mirrorfs.Replicas {
 		return nil
 	}
-	folders, err := s.replicaDirs()
+	dirs, err := s.replicaDirs()
 	if err != nil {
 		return err
 	}
 	plain := *c
 	cfg := mirrorfs.Config{Logger: c.Logger, Verify: func(dir string) error { return VerifyStore(ctx, plain, dir) }}
-	for _, path := range folders {
+	for _, path := range dirs {
 		cfg.Dirs = append(cfg.Dirs, StoreDir(path))
 	}
-	if copies == 1 {
+	if replicas == 1 {
 		err := mirrorfs.Dissolve(cfg)
-		for _, path := range folders[1:] {
+		for _, path := range dirs[1:] {
 			if err == nil {
-				err = RemoveSpare(path)
+				err = removeIdentity(path)
 			}
 		}
 		if err != nil {
 			return err
 		}
-		return s.dir.SetSpares(nil)
+		return s.dir.setStoreReplicas(nil)
 	}
-	if len(s.dir.Spares()) == 0 && len(folders) < mirrorfs.Replicas {
-		return errors.New("store-copies: three copies need three --data folders")
+	if len(s.dir.StoreReplicas()) == 0 && len(dirs) < mirrorfs.Replicas {
+		return errors.New("store-replicas: three replicas need three --data directories")
 	}
-	if err := s.dir.SetSpares(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.dir.Spares(), folders))))); err != nil {
+	if err := s.dir.setStoreReplicas(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.dir.StoreReplicas(), dirs))))); err != nil {
 		return err
 	}
 	if s.mirror, err = mirrorfs.Open(cfg); errors.Is(err, mirrorfs.ErrNoQuorum) {
-		return fmt.Errorf("%w; mount the others and name them by --data, or accept one that may be outdated by --store-copies 1", err)
+		return fmt.Errorf("%w; mount the others and name them by --data, or accept one that may be outdated by --store-replicas 1", err)
 	} else if err != nil {
 		return err
 	}
-	c.FS, c.OpenFiles, s.spares = s.mirror, max(80, c.OpenFiles/mirrorfs.Replicas), folders[1:]
+	c.FS, c.OpenFiles, s.otherDirs = s.mirror, max(80, c.OpenFiles/mirrorfs.Replicas), dirs[1:]
 	return nil
 }
 
-// replicaDirs returns up to three data folders for the store: the first, those that have a copy, and then new ones. A folder
-// that had a copy and is empty now is not new: its disk may not be mounted.
+// replicaDirs returns up to three data directories for the store: the first, those that have a replica, and then new ones. A directory
+// that had a replica and is empty now is not new: its disk may not be mounted.
 func (s *Store) replicaDirs() ([]string, error) {
-	folders, fresh := []string{s.dir.Path()}, []string(nil)
+	dirs, fresh := []string{s.dir.Path()}, []string(nil)
 	for _, path := range s.cfg.DataDirs {
-		if !s.dir.Started() { // nothing may be written to a folder that the ring will refuse
+		if !s.dir.Started() { // nothing may be written to a directory that the ring will refuse
 			if err := PrepareDevice(path); err != nil {
 				return nil, fmt.Errorf("data: %w", err)
 			}
 		}
-		if err := s.dir.CheckSpare(path); err != nil {
+		if err := s.dir.checkReplicaDir(path); err != nil {
 			return nil, err
 		}
 		_, noCopy := os.Stat(mirrorfs.EpochFile(StoreDir(path)))
@@ -193,30 +193,30 @@ func (s *Store) replicaDirs() ([]string, error) {
 		switch {
 		case path == s.dir.Path():
 		case noCopy == nil:
-			folders = append(folders, path)
-		case noDevice == nil || !s.dir.Started() || !slices.Contains(s.dir.Spares(), path):
-			if err := s.dir.CheckNewSpare(path); err != nil {
+			dirs = append(dirs, path)
+		case noDevice == nil || !s.dir.Started() || !slices.Contains(s.dir.StoreReplicas(), path):
+			if err := s.dir.checkNewReplicaDir(path); err != nil {
 				return nil, err
 			}
 			fresh = append(fresh, path)
 		}
 	}
 	epoch := func(path string) uint64 { return mirrorfs.Epoch(StoreDir(path)) }
-	for _, path := range s.dir.OtherSpares() { // like devices, they need not be named again
-		if len(s.cfg.DataDirs) < mirrorfs.Replicas && !slices.Contains(folders, path) && epoch(path) > 0 {
-			folders = append(folders, path)
+	for _, path := range s.dir.OtherStoreReplicas() { // like devices, they need not be named again
+		if len(s.cfg.DataDirs) < mirrorfs.Replicas && !slices.Contains(dirs, path) && epoch(path) > 0 {
+			dirs = append(dirs, path)
 		}
 	}
-	slices.SortStableFunc(folders[1:], func(a, b string) int { return cmp.Compare(epoch(b), epoch(a)) }) // a replaced disk may be back
-	folders = append(folders, fresh...)
-	return folders[:min(len(folders), mirrorfs.Replicas)], nil
+	slices.SortStableFunc(dirs[1:], func(a, b string) int { return cmp.Compare(epoch(b), epoch(a)) }) // a replaced disk may be back
+	dirs = append(dirs, fresh...)
+	return dirs[:min(len(dirs), mirrorfs.Replicas)], nil
 }
 
-// WriteSpares enables the other folders with a copy of the store to take the place of the first.
-func (s *Store) WriteSpares() {
-	for _, path := range s.spares {
-		if err := s.dir.WriteSpare(path); err != nil {
-			s.cfg.Logger.Error("the keys could not be copied beside a copy of the store", "data", path, "err", err)
+// ReplicateIdentity enables the other directories with a replica of the store to take the place of the first.
+func (s *Store) ReplicateIdentity() {
+	for _, path := range s.otherDirs {
+		if err := s.dir.copyIdentityTo(path); err != nil {
+			s.cfg.Logger.Error("the keys could not be copied beside a replica of the store", "data", path, "err", err)
 		}
 	}
 }

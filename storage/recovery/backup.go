@@ -21,7 +21,7 @@ import (
 
 // Options are the options of a backup.
 type Options struct {
-	Folder     string // the first data folder
+	DataDir    string // the first data directory
 	Keys       string // backup.KeysSealed, KeysNone or KeysClear
 	Passphrase string // for sealed keys
 	// NewPassphrase allows a passphrase that differs from that of the server's earlier backups in the same place.
@@ -39,21 +39,21 @@ type Options struct {
 // ErrOtherPassphrase means that an earlier backup, whose ID follows, was sealed by another passphrase.
 var ErrOtherPassphrase = errors.New("this is not the passphrase of the earlier backup")
 
-// mostMissing is the maximum number of objects without a body that a backup lists.
-const mostMissing = 1000
+// maxMissing is the maximum number of objects without a body that a backup lists.
+const maxMissing = 1000
 
 // Backup copies a snapshot to a repository.
 func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options) (_ *backup.Manifest, err error) {
-	folder, err := datadir.ReadManifest(o.Folder)
+	manifest, err := datadir.ReadManifest(o.DataDir)
 	if err != nil {
 		return nil, err
 	}
-	server, err := json.Marshal(folder)
+	server, err := json.Marshal(manifest)
 	if err != nil {
 		return nil, err
 	}
 	w, err := repo.Begin(ctx, backup.Options{
-		Created: s.Taken, Program: o.Program, Server: server, Source: folder.ID, Pace: Pace(o.Rate),
+		Created: s.Taken, Program: o.Program, Server: server, Source: manifest.ID, Pace: Pace(o.Rate),
 	})
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 	defer func() { err = errors.Join(err, w.Close()) }()
 	if o.Keys == backup.KeysSealed && !o.NewPassphrase {
 		// With a mistyped passphrase the backup would be of no use, and nobody would notice before a restore.
-		id, err := CheckPassphrase(ctx, repo, o.Passphrase, func(m *backup.Manifest) bool { return m.Source == folder.ID })
+		id, err := CheckPassphrase(ctx, repo, o.Passphrase, func(m *backup.Manifest) bool { return m.Source == manifest.ID })
 		if errors.Is(err, backup.ErrPassphrase) {
 			return nil, fmt.Errorf("%w %s", ErrOtherPassphrase, id)
 		}
@@ -69,7 +69,7 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 			return nil, err
 		}
 	}
-	if err := addKeys(w, o.Folder, o.Keys, o.Passphrase); err != nil {
+	if err := addKeys(w, o.DataDir, o.Keys, o.Passphrase); err != nil {
 		return nil, err
 	}
 	files, err := os.ReadDir(s.Store)
@@ -84,7 +84,7 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 			return nil, err
 		}
 	}
-	devices, closeAll, err := openDevices(s, folder.ID, o)
+	devices, closeAll, err := openDevices(s, manifest.ID, o)
 	defer func() { err = errors.Join(err, closeAll()) }()
 	if err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func missing(ctx context.Context, dir string, devices []blobpool.Device, w *back
 		}
 		switch {
 		case len(names) > 0 && names[len(names)-1] == name:
-		case len(names) < mostMissing:
+		case len(names) < maxMissing:
 			names = append(names, name)
 		default:
 			more++

@@ -40,8 +40,8 @@ func (b *bucket) put(ctx context.Context, name string, data []byte, o minio.PutO
 	return err
 }
 
-// mostRead is the maximum size of an object that Get reads.
-const mostRead = 64 << 20
+// maxRead is the maximum size of an object that Get reads.
+const maxRead = 64 << 20
 
 // Get implements backup.Target.
 func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
@@ -50,9 +50,9 @@ func (b *bucket) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, absent(err)
 	}
 	defer o.Close()
-	data, err := io.ReadAll(io.LimitReader(o, mostRead+1))
-	if err == nil && len(data) > mostRead {
-		err = fmt.Errorf("it has more than %d bytes", mostRead)
+	data, err := io.ReadAll(io.LimitReader(o, maxRead+1))
+	if err == nil && len(data) > maxRead {
+		err = fmt.Errorf("it has more than %d bytes", maxRead)
 	}
 	return data, absent(err)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// keyFiles are the files with secrets in a data folder. The root's credentials are not among them, because the store
+// keyFiles are the files with secrets in a data directory. The root's credentials are not among them, because the store
 // contains them, encrypted with the node key.
 var keyFiles = []string{nodeKey, "instance-identity.pem", "tls/ca.pem", "tls/ca.key", "tls/cert.pem", "tls/key.pem"}
 
@@ -29,11 +29,11 @@ func checkOf(key []byte) string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// readKeys reads the secrets of a data folder.
-func readKeys(folder string) (map[string][]byte, error) {
+// readKeys reads the secrets of a data directory.
+func readKeys(dataDir string) (map[string][]byte, error) {
 	keys := make(map[string][]byte)
 	for _, name := range keyFiles {
-		data, err := os.ReadFile(filepath.Join(folder, filepath.FromSlash(name)))
+		data, err := os.ReadFile(filepath.Join(dataDir, filepath.FromSlash(name)))
 		if errors.Is(err, fs.ErrNotExist) && name != nodeKey {
 			continue
 		}
@@ -46,8 +46,8 @@ func readKeys(folder string) (map[string][]byte, error) {
 }
 
 // addKeys adds the keys to a backup, as method says.
-func addKeys(w *backup.Writer, folder, method, passphrase string) error {
-	keys, err := readKeys(folder)
+func addKeys(w *backup.Writer, dataDir, method, passphrase string) error {
+	keys, err := readKeys(dataDir)
 	if err != nil {
 		return err
 	}
@@ -91,13 +91,13 @@ func CheckPassphrase(ctx context.Context, repo *backup.Repository, passphrase st
 }
 
 // writeKeys writes the files that readKeys has read.
-func writeKeys(folder string, keys map[string][]byte) error {
+func writeKeys(dataDir string, keys map[string][]byte) error {
 	for _, name := range keyFiles { // write only known files, whatever names the backup contains
 		data, ok := keys[name]
 		if !ok {
 			continue
 		}
-		path := filepath.Join(folder, filepath.FromSlash(name))
+		path := filepath.Join(dataDir, filepath.FromSlash(name))
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return fmt.Errorf("keys: %w", err)
 		}

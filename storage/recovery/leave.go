@@ -16,19 +16,19 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// LeaveCluster makes the stopped member of a folder a single server. If it is interrupted, it must be repeated: the log is
-// set aside first, so that the server cannot start as a member any more.
-func LeaveCluster(ctx context.Context, folder string, log *slog.Logger) (err error) {
-	dir, err := datadir.OpenExisting(folder)
+// LeaveCluster makes the stopped node of a directory a single server. If it is interrupted, it must be repeated: the log is
+// set aside first, so that the server cannot start as a node any more.
+func LeaveCluster(ctx context.Context, dataDir string, log *slog.Logger) (err error) {
+	dir, err := datadir.OpenExisting(dataDir)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
 	if dir.Membership() == nil || !dir.Started() {
-		return fmt.Errorf("%s has not served as a member of a cluster", folder)
+		return fmt.Errorf("%s has not served as a node of a cluster", dataDir)
 	}
 	if dir.Membership().ComputeOnly {
-		return fmt.Errorf("%s is the folder of a compute-only member, which has no records; recover a member that has the store", folder)
+		return fmt.Errorf("%s is the directory of a compute-only node, which has no records; recover a node that has the store", dataDir)
 	}
 	state, err := openStore(ctx, dir.Store(), log)
 	if err != nil {
@@ -61,10 +61,10 @@ func LeaveCluster(ctx context.Context, folder string, log *slog.Logger) (err err
 	if err := removeOthers(ctx, state, dir.ID()); err != nil {
 		return err
 	}
-	return dir.SetNodeship(nil)
+	return dir.SetMembership(nil)
 }
 
-// removeOthers leaves all members but one in the roster as removed. So they are refused if that one founds a cluster again.
+// removeOthers leaves all nodes but one in the roster as removed. So they are refused if that one founds a cluster again.
 func removeOthers(ctx context.Context, state *local.Store, self string) error {
 	if r, err := cluster.ReadRoster(ctx, state); err != nil || len(r.Nodes) == 0 {
 		return err

@@ -35,13 +35,13 @@ func Pace(perSecond int64) func(context.Context, int) error {
 	}
 }
 
-// Considerate returns a target that writes only a tenth of the time if the backup is on the same disk as the data, so that
+// Throttled returns a target that writes only a tenth of the time if the backup is on the same disk as the data, so that
 // the server can use the disk. How much it writes in that time depends on how fast and how busy the disk is.
-func Considerate(t backup.Target, place, data string) backup.Target {
+func Throttled(t backup.Target, place, data string) backup.Target {
 	if IsBucket(place) || diskOf(place) != diskOf(data) {
 		return t
 	}
-	return &considerate{Target: t}
+	return &throttled{Target: t}
 }
 
 // diskOf returns the device number of the file system that path is on or will be on, or 0 if it is unknown.
@@ -63,20 +63,20 @@ func diskOf(path string) uint64 {
 	return 0
 }
 
-// felt is the minimum size of writes that delay others noticeably. Smaller writes are few.
-const felt = 1 << 20
+// minThrottledWrite is the minimum size of writes that delay others noticeably. Smaller writes are few.
+const minThrottledWrite = 1 << 20
 
-type considerate struct {
+type throttled struct {
 	backup.Target
 	mu sync.Mutex
 }
 
 // Put implements backup.Target.
-func (c *considerate) Put(ctx context.Context, name string, data []byte) error {
+func (c *throttled) Put(ctx context.Context, name string, data []byte) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	begin := time.Now()
-	if err := c.Target.Put(ctx, name, data); err != nil || len(data) < felt {
+	if err := c.Target.Put(ctx, name, data); err != nil || len(data) < minThrottledWrite {
 		return err
 	}
 	t := time.NewTimer(9 * time.Since(begin))

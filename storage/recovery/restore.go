@@ -33,7 +33,7 @@ var (
 
 // RestoreOptions are the options of a restore.
 type RestoreOptions struct {
-	Data       []string // missing or empty folders; each becomes a device, and the first also gets the store
+	Data       []string // missing or empty directories; each becomes a device, and the first also gets the store
 	Passphrase string   // for sealed keys
 	NodeKey    []byte   // content of node.key, for a backup without keys
 	NoKeys     bool     // do not restore keys; a server can start only after node.key has been added
@@ -41,13 +41,13 @@ type RestoreOptions struct {
 	Log        *slog.Logger
 }
 
-// Restore restores a backup to new data folders.
+// Restore restores a backup to new data directories.
 func Restore(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o RestoreOptions) (err error) {
 	if !m.Complete() && !o.Incomplete {
 		return fmt.Errorf("%w: it has no body for %s; --incomplete restores the rest", ErrIncomplete, strings.Join(m.Missing[:min(len(m.Missing), 5)], ", "))
 	}
-	var folder datadir.Manifest
-	if err := json.Unmarshal(m.Server, &folder); err != nil || folder.ID == "" {
+	var manifest datadir.Manifest
+	if err := json.Unmarshal(m.Server, &manifest); err != nil || manifest.ID == "" {
 		return fmt.Errorf("%w: %s: it does not name its server", backup.ErrDamaged, m.ID())
 	}
 	keys, err := restoreKeys(ctx, repo, m, &o)
@@ -63,13 +63,13 @@ func Restore(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o
 	if err := repo.RestoreFiles(ctx, m, store); err != nil {
 		return err
 	}
-	if err := restoreDevices(ctx, repo, m, folder.ID, store, &o); err != nil {
+	if err := restoreDevices(ctx, repo, m, manifest.ID, store, &o); err != nil {
 		return err
 	}
 	if err := writeKeys(o.Data[0], keys); err != nil {
 		return err
 	}
-	return r.Finish(folder)
+	return r.Finish(manifest)
 }
 
 // restoreKeys returns the keys. It is called before anything is written.
@@ -103,7 +103,7 @@ func restoreKeys(ctx context.Context, repo *backup.Repository, m *backup.Manifes
 	return keys, nil
 }
 
-// restoreDevices makes a device in each folder, replaces the ring's devices with them, and writes the blobs.
+// restoreDevices makes a device in each directory, replaces the ring's devices with them, and writes the blobs.
 func restoreDevices(ctx context.Context, repo *backup.Repository, m *backup.Manifest, region, dir string, o *RestoreOptions) (err error) {
 	store, err := openStore(ctx, dir, o.Log)
 	if err != nil {
@@ -113,7 +113,7 @@ func restoreDevices(ctx context.Context, repo *backup.Repository, m *backup.Mani
 	if err := removeOthers(ctx, store, region); err != nil {
 		return err
 	}
-	var ids []blobref.DeviceID // ids of the new devices; the old ones belong to another machine
+	var ids []blobref.DeviceID // ids of the new devices; the old ones belong to another server
 	manager, err := repair.OpenManager(ctx, repair.ManagerConfig{
 		Store: store, Pool: blobpool.DefaultConfig(), Logger: slog.New(slog.DiscardHandler), Ring: ring.DefaultConfig(),
 		OpenDevice: func(ctx context.Context, d ring.Device) (blobpool.Device, error) {
@@ -154,7 +154,7 @@ func restoreDevices(ctx context.Context, repo *backup.Repository, m *backup.Mani
 	})
 }
 
-// replaceDevices adds a device for each folder to the ring and removes the old devices, in one step.
+// replaceDevices adds a device for each directory to the ring and removes the old devices, in one step.
 func replaceDevices(ctx context.Context, m *repair.Manager, node string, data []string) (ids []blobref.DeviceID, err error) {
 	_, err = m.Change(ctx, func(b *ring.Builder) error {
 		ids = nil // the function may be called several times

@@ -26,11 +26,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Snapshot is the state of the server at one moment. It consists of folders on the server's machine, and on the other
-// members of its cluster.
+// Snapshot is the state of the server at one moment. It consists of directories on the server's machine, and on the other
+// nodes of its cluster.
 type Snapshot struct {
 	Taken      time.Time        `json:"taken"`
-	Store      string           `json:"store"` // folder with the files of the store
+	Store      string           `json:"store"` // directory with the files of the store
 	Devices    []SnapshotDevice `json:"devices"`
 	Partitions int              `json:"partitions"`     // number of partitions of the ring
 	Down       []string         `json:"down,omitempty"` // devices without a snapshot, and why
@@ -41,8 +41,8 @@ type SnapshotDevice struct {
 	ID   uint16 `json:"id"`
 	Path string `json:"path"`
 
-	// For a device of another member, instead of Path.
-	Member  string `json:"member,omitempty"`
+	// For a device of another node, instead of Path.
+	Node    string `json:"member,omitempty"`
 	Address string `json:"address,omitempty"`
 	Number  uint64 `json:"number,omitempty"`
 }
@@ -77,16 +77,16 @@ func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err
 }
 
 // take takes a snapshot of a store and of the devices in its ring. Every blob that a record in the store refers to is in
-// the snapshot. It exists until release is called. The store's part is made in folder, which must be on the same file
+// the snapshot. It exists until release is called. The store's part is made in directory, which must be on the same file
 // system as the store.
-func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, folder string) (s Snapshot, release func(), err error) {
+func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDir string) (s Snapshot, release func(), err error) {
 	var random [4]byte
 	rand.Read(random[:]) // never fails
 	name := time.Now().UTC().Format("20060102T150405Z-") + hex.EncodeToString(random[:])
-	s = Snapshot{Store: filepath.Join(folder, name), Partitions: pool.Ring().Partitions()}
-	far := make(map[blobref.DeviceID]*remote.Hold)
+	s = Snapshot{Store: filepath.Join(dataDir, name), Partitions: pool.Ring().Partitions()}
+	remoteHolds := make(map[blobref.DeviceID]*remote.Hold)
 	remove := func() {
-		for _, h := range far {
+		for _, h := range remoteHolds {
 			h.Close()
 		}
 		_ = os.RemoveAll(s.Store) // the next start removes what remains
@@ -99,7 +99,7 @@ func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, folder
 			remove()
 		}
 	}()
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+	if err := os.MkdirAll(dataDir, 0o700); err != nil {
 		return s, nil, fmt.Errorf("snapshot: %w", err)
 	}
 	// Between here and the release, no blob is removed from a device. So the snapshots of the store and of the devices
@@ -113,7 +113,7 @@ func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, folder
 		defer done()
 		if other, ok := dev.(*remote.Device); ok {
 			if h, err := other.Hold(ctx); err == nil {
-				far[id] = h
+				remoteHolds[id] = h
 			} else {
 				s.Down = append(s.Down, err.Error())
 			}
@@ -140,9 +140,9 @@ func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, folder
 	}
 	var others []SnapshotDevice
 	for _, d := range pool.Ring().All() {
-		if h, m := far[d.ID], roster.Find(d.Node); h != nil && m != nil {
+		if h, m := remoteHolds[d.ID], roster.Find(d.Node); h != nil && m != nil {
 			if number, err := h.Snapshot(); err == nil {
-				others = append(others, SnapshotDevice{ID: uint16(d.ID), Member: m.ID, Address: m.Address, Number: number})
+				others = append(others, SnapshotDevice{ID: uint16(d.ID), Node: m.ID, Address: m.Address, Number: number})
 			} else {
 				s.Down = append(s.Down, err.Error())
 			}
@@ -160,7 +160,7 @@ func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, folder
 		}
 		s.Devices = append(s.Devices, SnapshotDevice{ID: uint16(d.ID), Path: path})
 	}
-	s.Devices = append(s.Devices, others...) // last, because a backup reads the first copy
+	s.Devices = append(s.Devices, others...) // last, because a backup reads the first replica
 	return s, remove, nil
 }
 
@@ -171,7 +171,7 @@ func checkpoint(ctx context.Context, store *cluster.Store, dir string) error {
 	return store.Engine().Pause(ctx, func() error { return errors.Join(os.RemoveAll(dir), store.Checkpoint(dir)) })
 }
 
-// openDevices opens the devices of a snapshot. It calls other members in the name of the server of o.Folder, whose id is self.
+// openDevices opens the devices of a snapshot. It calls other nodes in the name of the server of o.DataDir, whose id is self.
 // The caller must call closeAll, also after an error.
 func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device, closeAll func() error, err error) {
 	var node *peer.Node
@@ -186,7 +186,7 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 	}
 	addresses := make(map[string]string)
 	for _, d := range s.Devices {
-		if d.Member == "" {
+		if d.Node == "" {
 			dev, err := blob.OpenSnapshot(blob.Options{Dir: d.Path, Device: blobref.DeviceID(d.ID), Logger: o.Log})
 			if err != nil {
 				return devices, closeAll, err
@@ -195,7 +195,7 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 			continue
 		}
 		if node == nil {
-			secret, err := datadir.ReadNodeKey(o.Folder)
+			secret, err := datadir.ReadNodeKey(o.DataDir)
 			if err == nil {
 				node, err = peer.New(peer.Config{ID: self, Secret: secret, Timeout: 30 * time.Second})
 			}
@@ -203,17 +203,17 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 				return devices, closeAll, err
 			}
 		}
-		addresses[d.Member] = d.Address
+		addresses[d.Node] = d.Address
 		node.SetNodes(addresses, nil)
-		devices = append(devices, remote.OpenSnapshot(node, d.Member, blobref.DeviceID(d.ID), d.Number))
+		devices = append(devices, remote.OpenSnapshot(node, d.Node, blobref.DeviceID(d.ID), d.Number))
 	}
 	return devices, closeAll, nil
 }
 
-// TakeStopped takes a snapshot of a stopped server. folder is its first data folder; the store knows the others. It
+// TakeStopped takes a snapshot of a stopped server. directory is its first data directory; the store knows the others. It
 // returns datadir.ErrInUse if the server is running.
-func TakeStopped(ctx context.Context, folder string, log *slog.Logger) (s Snapshot, release func() error, err error) {
-	if _, err := datadir.ReadManifest(folder); err != nil { // before datadir.Open, which would make a folder if the name is mistyped
+func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snapshot, release func() error, err error) {
+	if _, err := datadir.ReadManifest(dataDir); err != nil { // before datadir.Open, which would make a directory if the name is mistyped
 		return s, nil, err
 	}
 	var opened []func() error
@@ -229,18 +229,18 @@ func TakeStopped(ctx context.Context, folder string, log *slog.Logger) (s Snapsh
 			err = errors.Join(err, closeAll())
 		}
 	}()
-	dir, err := datadir.Open(folder)
+	dir, err := datadir.Open(dataDir)
 	if err != nil {
 		return s, nil, err
 	}
 	opened = append(opened, dir.Close)
 	if dir.Membership() != nil {
-		return s, nil, fmt.Errorf("%w and may be behind the others; back up one that runs", datadir.ErrMember)
+		return s, nil, fmt.Errorf("%w and may be behind the others; back up one that runs", datadir.ErrInCluster)
 	}
-	if !slices.Contains(datadir.NewestCopies(dir), dir.Store()) {
-		return s, nil, errors.New("the store has three copies, and this one may be outdated; back it up while the server runs")
+	if !slices.Contains(datadir.NewestReplicas(dir), dir.Store()) {
+		return s, nil, errors.New("the store has three replicas, and this one may be outdated; back it up while the server runs")
 	}
-	if err := datadir.CheckOwner(folder); err != nil {
+	if err := datadir.CheckOwner(dataDir); err != nil {
 		return s, nil, err
 	}
 	if err := os.RemoveAll(dir.Snapshots()); err != nil {
@@ -251,7 +251,7 @@ func TakeStopped(ctx context.Context, folder string, log *slog.Logger) (s Snapsh
 		return s, nil, err
 	}
 	opened = append(opened, store.Close)
-	own, err := datadir.ReadDevice(folder)
+	own, err := datadir.ReadDevice(dataDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return s, nil, err
 	}
@@ -259,7 +259,7 @@ func TakeStopped(ctx context.Context, folder string, log *slog.Logger) (s Snapsh
 		Store: store, Pool: blobpool.DefaultConfig(), Logger: log, Ring: ring.DefaultConfig(),
 		OpenDevice: func(ctx context.Context, d ring.Device) (blobpool.Device, error) {
 			if uint16(d.ID) == own.ID {
-				d.Hint = folder // the folder may have moved since the last start
+				d.Hint = dataDir // the directory may have moved since the last start
 			}
 			if err := datadir.ClaimDevice(d.Hint, datadir.Device{Region: dir.ID(), ID: uint16(d.ID)}, false); err != nil {
 				return nil, err

@@ -17,8 +17,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/backup"
 )
 
-// ErrLocation means that the location is neither a folder nor an S3 URL.
-var ErrLocation = errors.New("want a folder or s3://BUCKET/PREFIX")
+// ErrLocation means that the location is neither a directory nor an S3 URL.
+var ErrLocation = errors.New("want a directory or s3://BUCKET/PREFIX")
 
 // Access says how to connect to an S3 service.
 type Access struct {
@@ -39,7 +39,7 @@ func (a Access) EndpointOf() string {
 	return ""
 }
 
-// OpenTarget returns the backup target at a place, which is a folder or s3://BUCKET/PREFIX.
+// OpenTarget returns the backup target at a place, which is a directory or s3://BUCKET/PREFIX.
 func OpenTarget(place string, a Access) (backup.Target, error) {
 	if !IsBucket(place) {
 		if strings.Contains(place, "://") || place == "" {

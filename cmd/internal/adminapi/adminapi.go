@@ -1,7 +1,7 @@
 // Package adminapi is the server's interface for operators. Over TCP it serves health, metrics and profiles. Over a UNIX
 // socket it also serves the admin API, which the commands of the program use to control the server.
 //
-//	GET    /healthz                            the process answers
+//	GET    /healthz                            the process responds
 //	GET    /readyz                             requests can be served, with what is limited; otherwise 503 and the reasons
 //	GET    /metrics                            Prometheus
 //	       /debug/pprof/                       profiles, if enabled

@@ -108,14 +108,14 @@ func TestReadyzTellsTheReasons(t *testing.T) {
 	c.NotReady = func() []string { return []string{"no quorum"} }
 	_, base := serve(t, c, adminapi.Services{})
 	status, body := get(t, base+"/readyz")
-	var answer struct {
+	var response struct {
 		Ready   bool
 		Reasons []string
 	}
-	if err := json.Unmarshal([]byte(body), &answer); err != nil {
+	if err := json.Unmarshal([]byte(body), &response); err != nil {
 		t.Fatal(err)
 	}
-	if status != http.StatusServiceUnavailable || answer.Ready || len(answer.Reasons) != 1 || answer.Reasons[0] != "no quorum" {
+	if status != http.StatusServiceUnavailable || response.Ready || len(response.Reasons) != 1 || response.Reasons[0] != "no quorum" {
 		t.Errorf("%d %s", status, body)
 	}
 }

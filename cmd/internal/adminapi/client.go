@@ -101,13 +101,13 @@ func (c *Client) do(req *http.Request, out any) error {
 	defer resp.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(resp.Body, 64<<20))
 	if err != nil {
-		return fmt.Errorf("answer of the server: %w", err)
+		return fmt.Errorf("response of the server: %w", err)
 	}
 	if out == nil || len(data) == 0 {
 		return nil
 	}
 	if err := json.Unmarshal(data, out); err != nil {
-		return fmt.Errorf("answer of the server: %w", err)
+		return fmt.Errorf("response of the server: %w", err)
 	}
 	return nil
 }
@@ -128,11 +128,11 @@ func (c *Client) send(req *http.Request) (*http.Response, error) {
 	defer resp.Body.Close()
 	data, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	if err != nil {
-		return nil, fmt.Errorf("answer of the server: %w", err)
+		return nil, fmt.Errorf("response of the server: %w", err)
 	}
 	var f failure
 	if json.Unmarshal(data, &f) != nil || f.Error == "" {
-		f.Error = cmp.Or(iamMessage(data), fmt.Sprintf("the server answered %s to %s", resp.Status, req.URL.Path))
+		f.Error = cmp.Or(iamMessage(data), fmt.Sprintf("the server responded %s to %s", resp.Status, req.URL.Path))
 	}
 	return nil, &Error{Status: resp.StatusCode, Message: f.Error}
 }

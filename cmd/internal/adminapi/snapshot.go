@@ -68,7 +68,7 @@ func (c *Client) Snapshot(ctx context.Context) (s recovery.Snapshot, held contex
 	}
 	d := json.NewDecoder(resp.Body)
 	if err := d.Decode(&s); err != nil {
-		return s, nil, nil, errors.Join(fmt.Errorf("answer of the server: %w", err), resp.Body.Close())
+		return s, nil, nil, errors.Join(fmt.Errorf("response of the server: %w", err), resp.Body.Close())
 	}
 	var done sync.WaitGroup
 	done.Go(func() {

@@ -11,13 +11,13 @@ import (
 func (p *program) admin() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "admin",
-		Short: "Accounts, keys, quotas and housekeeping of a running server; answers are JSON",
+		Short: "Accounts, keys, quotas and housekeeping of a running server; the output is JSON",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	addRemoteFlags(c)
 	c.AddCommand(p.adminMessage(), p.adminWhy(), p.adminAccount(), p.adminUser(), p.adminKMS(), p.adminQuota(), p.adminTarget(),
-		p.task("scrub", "Verify every stored copy now and repair what is damaged"),
+		p.task("scrub", "Verify every stored replica now and repair what is damaged"),
 		p.task("compact", "Return the space of deleted objects now"),
 		p.task("gc", "Remove what deleted objects and broken uploads left behind now"),
 		p.task("lifecycle", "Carry out the lifecycle rules of all buckets now"))

@@ -104,9 +104,9 @@ func (p *program) backup() *cobra.Command {
 	var keys string
 	var newPassphrase bool
 	c := &cobra.Command{
-		Use:   "backup FOLDER|s3://BUCKET/PREFIX",
-		Short: "Back up the server on the data folder, running or stopped",
-		Long: `Back up everything that the server on the data folder holds at this moment: objects, versions, buckets with all their
+		Use:   "backup DIRECTORY|s3://BUCKET/PREFIX",
+		Short: "Back up the server on the data directory, running or stopped",
+		Long: `Back up everything that the server on the data directory holds at this moment: objects, versions, buckets with all their
 settings, users, keys, and the records of EC2 (but not the disks of instances). The server may run and serve; a stopped one is
 backed up as well. Only what no earlier backup in the same place has is written.
 
@@ -116,7 +116,7 @@ The keys of the server (node.key and its certificates) open users' secrets and e
   aureole backup s3://bucket/aureole --passphrase-file /root/passphrase --endpoint-url https://s3.example
 
 or they are left out (--keys none; keep node.key elsewhere, no restore is of use without it), or written as they are (--keys clear).`,
-		Args: args(1, "FOLDER|s3://BUCKET/PREFIX"),
+		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX"),
 	}
 	addRemoteFlags(c)
 	f.define(c, "")
@@ -135,7 +135,7 @@ or they are left out (--keys none; keep node.key elsewhere, no restore is of use
 			return err
 		}
 		if f.rate == autoRate {
-			t = recovery.Considerate(t, a[0], o.Folder)
+			t = recovery.Throttled(t, a[0], o.DataDir)
 		}
 		ctx, cancel := interrupted(c.Context())
 		defer cancel()
@@ -144,7 +144,7 @@ or they are left out (--keys none; keep node.key elsewhere, no restore is of use
 			return err
 		}
 		if recovery.IsBucket(a[0]) {
-			err = p.notItself(o.Folder, p.access(&f).EndpointOf())
+			err = p.notItself(o.DataDir, p.access(&f).EndpointOf())
 		}
 		var m *backup.Manifest
 		if err == nil {
@@ -173,7 +173,7 @@ or they are left out (--keys none; keep node.key elsewhere, no restore is of use
 
 func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o recovery.Options, err error) {
 	o = recovery.Options{Keys: keys, Log: p.quiet(), Program: buildinfo.Read().Version, References: objectBlobs}
-	if o.Folder, _, err = p.dataFolder(c); err != nil {
+	if o.DataDir, _, err = p.dataDir(c); err != nil {
 		return o, err
 	}
 	if o.Rate, err = f.perSecond(); err != nil {
@@ -203,10 +203,10 @@ func (p *program) quiet() *slog.Logger {
 	return slog.New(slog.NewTextHandler(p.err, &slog.HandlerOptions{Level: slog.LevelError}))
 }
 
-// snapshot takes a snapshot through the running server, or of its folders if no server runs. The returned context is
+// snapshot takes a snapshot through the running server, or of its directories if no server runs. The returned context is
 // cancelled if the snapshot ends early.
 func (p *program) snapshot(ctx context.Context, c *cobra.Command, o recovery.Options) (recovery.Snapshot, context.Context, func() error, error) {
-	s, release, err := recovery.TakeStopped(ctx, o.Folder, o.Log)
+	s, release, err := recovery.TakeStopped(ctx, o.DataDir, o.Log)
 	if !errors.Is(err, datadir.ErrInUse) {
 		return s, ctx, release, err
 	}
@@ -220,8 +220,8 @@ func (p *program) snapshot(ctx context.Context, c *cobra.Command, o recovery.Opt
 
 // notItself refuses a backup to a bucket on the server that is being backed up, because it would be lost together with the
 // server. This happens easily after "aureole env", which sets the endpoint for the shell.
-func (p *program) notItself(folder, endpoint string) error {
-	s, err := datadir.ReadServer(folder)
+func (p *program) notItself(dataPath, endpoint string) error {
+	s, err := datadir.ReadServer(dataPath)
 	if err != nil || strings.TrimSuffix(endpoint, "/") != s.Endpoint {
 		return nil
 	}
@@ -239,7 +239,7 @@ func someOf(names []string) string {
 func (p *program) backupList() *cobra.Command {
 	var f placeFlags
 	var asJSON bool
-	c := &cobra.Command{Use: "list FOLDER|s3://BUCKET/PREFIX", Short: "List backups, oldest first", Args: args(1, "FOLDER|s3://BUCKET/PREFIX")}
+	c := &cobra.Command{Use: "list DIRECTORY|s3://BUCKET/PREFIX", Short: "List backups, oldest first", Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX")}
 	f.define(c, "")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, a []string) error {
@@ -297,9 +297,9 @@ func listed(all []backup.Listed) []listedBackup {
 func (p *program) backupVerify() *cobra.Command {
 	var f placeFlags
 	c := &cobra.Command{
-		Use:   "verify FOLDER|s3://BUCKET/PREFIX [ID]",
+		Use:   "verify DIRECTORY|s3://BUCKET/PREFIX [ID]",
 		Short: "Read every file of all backups, or of one, and name what is damaged",
-		Args:  atMost(2, "FOLDER|s3://BUCKET/PREFIX [ID]"),
+		Args:  atMost(2, "DIRECTORY|s3://BUCKET/PREFIX [ID]"),
 	}
 	f.define(c, "0")
 	c.Flags().StringVar(&f.passphrase, "passphrase-file", "", "`file` with a passphrase to try on the keys of the newest of them ("+passphraseEnv+")")
@@ -328,7 +328,7 @@ func (p *program) backupVerify() *cobra.Command {
 		}
 		fmt.Fprintf(p.out, "%d backups, %d files, %s: %d damaged\n", r.Backups, r.Files, bytesText(r.Bytes), len(r.Damage))
 		if len(r.Damage) > 0 {
-			return fmt.Errorf("%w: remove the damaged files and back up again: what the server still has is written anew", backup.ErrDamaged)
+			return fmt.Errorf("%w: remove the damaged files and back up again: what the server still has is written again", backup.ErrDamaged)
 		}
 		if passphrase == "" {
 			return nil
@@ -349,9 +349,9 @@ func (p *program) backupPrune() *cobra.Command {
 	var f placeFlags
 	var keep int
 	c := &cobra.Command{
-		Use:   "prune FOLDER|s3://BUCKET/PREFIX [ID]",
+		Use:   "prune DIRECTORY|s3://BUCKET/PREFIX [ID]",
 		Short: "Remove old backups, or one, and what no other needs",
-		Args:  atMost(2, "FOLDER|s3://BUCKET/PREFIX [ID]"),
+		Args:  atMost(2, "DIRECTORY|s3://BUCKET/PREFIX [ID]"),
 	}
 	f.define(c, "")
 	c.Flags().IntVar(&keep, "keep", 0, "`number` of backups that stay, the newest")

@@ -4,7 +4,7 @@
 // Only results are written to standard output. An error is one line on standard error that says what to do. The exit
 // status tells the class of the error (see the constants).
 //
-// Commands for a running server use its admin API, which they find in the data folder.
+// Commands for a running server use its admin API, which they find in the data directory.
 package cli
 
 import (
@@ -30,6 +30,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
 // Exit statuses.
@@ -37,8 +38,8 @@ const (
 	ExitOK      = 0
 	ExitFailure = 1 // the operation failed
 	ExitUsage   = 2 // the command line or the configuration is invalid
-	ExitInUse   = 3 // another process uses the data folder
-	ExitSchema  = 4 // the data folder is from a newer version, or is no data folder
+	ExitInUse   = 3 // another process uses the data directory
+	ExitSchema  = 4 // the data directory is from a newer version, or is no data directory
 	ExitForced  = 5 // a second signal ended the shutdown early
 )
 
@@ -148,11 +149,11 @@ func hintFor(err error) string {
 	case errors.Is(err, backup.ErrFull):
 		return "Remove old backups by aureole backup prune, or name another place; what was written is used by the next try."
 	case errors.Is(err, datadir.ErrInUse):
-		return "Stop the other server, or give this one its own --data folder."
-	case errors.Is(err, errNoRepair):
+		return "Stop the other server, or give this one its own --data directory."
+	case errors.Is(err, recovery.ErrUnrepairable):
 		return "Restore a backup by \"aureole restore\". Nothing was removed."
 	case errors.Is(err, local.ErrDamaged), errors.Is(err, local.ErrEmpty), errors.Is(err, datadir.ErrOtherStore):
-		return "No data was removed. Run \"aureole repair DIR\" on the data folder to see what can be saved, or restore a backup by \"aureole restore\"."
+		return "No data was removed. Run \"aureole repair DIR\" on the data directory to see what can be saved, or restore a backup by \"aureole restore\"."
 	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, backup.ErrNewerFormat):
 		return "Use the newer version of the program; nothing was changed."
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -164,13 +165,13 @@ func hintFor(err error) string {
 	case errors.As(err, &network) && network.Net == "tcp" && errors.Is(err, fs.ErrPermission):
 		return "Ports below 1024 are for root and CAP_NET_BIND_SERVICE; choose another address by --listen."
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Sprintf("This runs as user %d; run it as the user that owns the folder, or name another one by --data.", os.Geteuid())
+		return fmt.Sprintf("This runs as user %d; run it as the user that owns the directory, or name another one by --data.", os.Geteuid())
 	case errors.Is(err, syscall.ENOTDIR):
-		return "A data folder is a folder; name one by --data."
+		return "A data directory is a directory; name one by --data."
 	case errors.Is(err, syscall.EROFS):
-		return "The file system is mounted read-only; name a folder on another one by --data."
+		return "The file system is mounted read-only; name a directory on another one by --data."
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, kv.ErrNoSpace), errors.Is(err, blob.ErrNoSpace):
-		return "Free space on the device of the data folder, or name a folder on another one by --data; 256 MiB are kept back for deletes."
+		return "Free space on the device of the data directory, or name a directory on another one by --data; 256 MiB are kept back for deletes."
 	}
 	return ""
 }

@@ -19,38 +19,38 @@ import (
 func (p *program) cluster() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Make several machines one region, and change its members",
+		Short: "Make several servers one cluster, and change its nodes",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	addRemoteFlags(c)
 	var force, instancesOnly bool
 	change := func(verb, short string) *cobra.Command {
-		return &cobra.Command{Use: verb + " MEMBER", Short: short, Args: args(1, "MEMBER"), RunE: func(c *cobra.Command, a []string) error {
+		return &cobra.Command{Use: verb + " NODE", Short: short, Args: args(1, "NODE"), RunE: func(c *cobra.Command, a []string) error {
 			return p.changeNode(c, cluster.Change{Verb: verb, Node: a[0], Force: force, InstancesOnly: instancesOnly})
 		}}
 	}
-	remove := change("remove", "Forget a member that is drained or lost")
-	remove.Flags().BoolVar(&force, "force", false, "the member does not answer and is lost for good")
-	drain := change("drain", "Move the instances, the votes and the blobs of a member to the others")
+	remove := change("remove", "Forget a node that is drained or lost")
+	remove.Flags().BoolVar(&force, "force", false, "the node does not respond and is lost for good")
+	drain := change("drain", "Move the instances, the votes and the blobs of a node to the others")
 	drain.Flags().BoolVar(&instancesOnly, "instances-only", false, "move only instances and volumes, as before a reboot")
 	plan := &cobra.Command{
-		Use: "plan drain|remove|promote MEMBER", Short: "Show what a change would move, and change nothing", Args: args(2, "VERB MEMBER"),
+		Use: "plan drain|remove|promote NODE", Short: "Show what a change would move, and change nothing", Args: args(2, "VERB NODE"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.changeNode(c, cluster.Change{Verb: a[0], Node: a[1], Plan: true})
 		},
 	}
-	joining := cluster.Change{Verb: "join", Node: "of a machine", Plan: true}
+	joining := cluster.Change{Verb: "join", Node: "of a node", Plan: true}
 	join := &cobra.Command{
-		Use: "join", Short: "Show what one more machine would get", Args: args(0, ""),
+		Use: "join", Short: "Show what one more node would get", Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error { return p.changeNode(c, joining) },
 	}
-	join.Flags().StringVar(&joining.Zone, "zone", "", "its --member-zone")
+	join.Flags().StringVar(&joining.Zone, "zone", "", "its --node-zone")
 	join.Flags().Float64Var(&joining.Weight, "weight", 0, "size of its disk in `GiB`; that of the largest device if not given")
 	plan.AddCommand(join)
 	c.AddCommand(p.clusterToken(), p.clusterStatus(), plan, remove, p.clusterRecover(),
 		drain, change("cordon", "Give a host no further instances"),
-		change("promote", "Give a member that was cordoned, drained or long away its share of the work again"))
+		change("promote", "Give a node that was cordoned, drained or unreachable for long its share of the work again"))
 	return c
 }
 
@@ -58,10 +58,10 @@ func (p *program) clusterToken() *cobra.Command {
 	var in cluster.Invitation
 	c := &cobra.Command{
 		Use:   "token",
-		Short: "Print a token with which one more machine can join",
-		Long: `Print a token for "aureole serve --join TOKEN" on one more machine. Whoever uses it first gets all data and secrets.
+		Short: "Print a token with which one more node can join",
+		Long: `Print a token for "aureole serve --join TOKEN" on one more node. Whoever uses it first gets all data and secrets.
 
-A server that is alone begins to listen for members, until it is restarted. It becomes a cluster when the first one joins.`,
+A server that is alone begins to listen for nodes, until it is restarted. It becomes a cluster when the first one joins.`,
 		Args: args(0, ""),
 	}
 	c.Flags().DurationVar(&in.Valid, "valid", time.Hour, "`time` after which the token expires")
@@ -78,7 +78,7 @@ A server that is alone begins to listen for members, until it is restarted. It b
 		}
 		fmt.Fprintln(p.out, in.Token)
 		if isTerminal(p.err) {
-			fmt.Fprintf(p.err, "\nWithin %v, on one machine that reaches %s: aureole serve --join TOKEN\n", in.Valid, in.Address)
+			fmt.Fprintf(p.err, "\nWithin %v, on one server that reaches %s: aureole serve --join TOKEN\n", in.Valid, in.Address)
 		}
 		return nil
 	}
@@ -86,7 +86,7 @@ A server that is alone begins to listen for members, until it is restarted. It b
 }
 
 func (p *program) clusterStatus() *cobra.Command {
-	c := &cobra.Command{Use: "status", Short: "Show the members, and whether one may fail now", Args: args(0, "")}
+	c := &cobra.Command{Use: "status", Short: "Show the nodes, and whether one may fail now", Args: args(0, "")}
 	asJSON := c.Flags().Bool("json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, _ []string) error {
 		if *asJSON {
@@ -117,17 +117,17 @@ func printClusterVersion(w io.Writer, v kv.Version) {
 
 func printCluster(w io.Writer, c cluster.Status) {
 	if len(c.Nodes) == 0 {
-		fmt.Fprintln(w, `This server is alone. "aureole cluster token" lets another machine join.`)
+		fmt.Fprintln(w, `This server is alone. "aureole cluster token" lets another server join.`)
 		printClusterVersion(w, c.Version)
 		return
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "MEMBER\tADDRESS\tSTATE\tVOTES\tLEADS\tDEVICES\tBLOBS\tVERSION\tHEALTH")
-	away, storing := false, len(c.Nodes)
+	fmt.Fprintln(t, "NODE\tADDRESS\tSTATE\tVOTES\tLEADS\tDEVICES\tBLOBS\tVERSION\tHEALTH")
+	unreachable, storing := false, len(c.Nodes)
 	for _, m := range c.Nodes {
 		health := "up"
 		if !m.Up {
-			health, away = "away", away || !m.ComputeOnly
+			health, unreachable = "unreachable", unreachable || !m.ComputeOnly
 		} else if m.Failure != "" {
 			health = m.Failure
 		}
@@ -143,21 +143,21 @@ func printCluster(w io.Writer, c cluster.Status) {
 	printClusterVersion(w, c.Version)
 	switch {
 	case c.Problem != "":
-		fmt.Fprintf(w, "This member answers no requests: %s\n", c.Problem)
-	case away:
-		fmt.Fprintln(w, "Stop no further member. Start the one that is away, or if it is lost: aureole cluster remove --force MEMBER")
+		fmt.Fprintf(w, "This node serves no requests: %s\n", c.Problem)
+	case unreachable:
+		fmt.Fprintln(w, "Stop no further node. Start the node that is unreachable, or if it is lost: aureole cluster remove --force NODE")
 	case storing == 1:
-		fmt.Fprintln(w, "One member has all data, and requests fail while it is away. Join two more without --compute-only to change that.")
+		fmt.Fprintln(w, "One node has all data, and requests fail while that node is unreachable. Join two more without --compute-only to change that.")
 	case c.PendingReplicas < 0:
-		fmt.Fprintln(w, "Stop no member yet: the copies of blobs are being checked and completed.")
+		fmt.Fprintln(w, "Stop no node yet: the replicas of blobs are being checked and completed.")
 	case c.PendingVotes > 0 || c.PendingReplicas > 0:
-		fmt.Fprintf(w, "Stop no member yet: %d votes and %d copies of blobs are still to move.\n", c.PendingVotes, c.PendingReplicas)
+		fmt.Fprintf(w, "Stop no node yet: %d votes and %d replicas of blobs are still to move.\n", c.PendingVotes, c.PendingReplicas)
 	case c.Exposed > 0:
-		fmt.Fprintf(w, "Stop no member: %d partitions have all replicas on one machine. If that lasts, check replicas and zones in \"aureole ring\".\n", c.Exposed)
+		fmt.Fprintf(w, "Stop no node: %d partitions have all replicas on one node. If that lasts, check replicas and zones in \"aureole ring\".\n", c.Exposed)
 	case c.Tolerates == 0:
-		fmt.Fprintln(w, "Requests fail while any member is away. It takes three active members and three replicas to go on without one.")
+		fmt.Fprintln(w, "Requests fail while any node is unreachable. It takes three active nodes and three replicas to go on without one.")
 	default:
-		fmt.Fprintln(w, "Any one member may fail.")
+		fmt.Fprintln(w, "Any one node may fail.")
 	}
 }
 
@@ -175,7 +175,7 @@ func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 		fmt.Fprintf(p.out, "%s has %d instances and %d volumes.\n", change.Node, plan.Instances, plan.Volumes)
 	}
 	if !change.HostOnly() {
-		fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, about %d MiB.\nAfterwards: %d voters, and %d copies of each blob.\n",
+		fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, about %d MiB.\nAfterwards: %d voters, and %d replicas of each blob.\n",
 			change.Verb, change.Node, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Replicas)
 	}
 	if change.Plan {
@@ -189,23 +189,23 @@ func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 func (p *program) clusterRecover() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Make a stopped member a single server, after all others are lost for good",
-		Long: `Make a stopped member a single server, after the majority of its cluster is lost for good.
+		Short: "Make a stopped node a single server, after all others are lost for good",
+		Long: `Make a stopped node a single server, after the majority of its cluster is lost for good.
 
-It keeps what this member has. Of a cluster of two that is everything. Of a larger one, the last writes and the bodies
-that had no copy here are lost. The other members can never come back; new ones can join.`,
+It keeps what this node has. Of a cluster of two that is everything. Of a larger one, the last writes and the bodies
+that had no replica here are lost. The other nodes can never come back; new ones can join.`,
 		Args: args(0, ""),
 	}
-	accept := c.Flags().Bool("accept-loss", false, "go on without what only other members have")
+	accept := c.Flags().Bool("accept-loss", false, "go on without what only other nodes have")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		folder, cfg, err := p.dataFolder(c)
+		dataPath, cfg, err := p.dataDir(c)
 		if err != nil {
 			return err
 		}
 		if !*accept {
-			return fmt.Errorf("%w: this gives up all other members for good; read %s --help, then add --accept-loss", errUsage, c.CommandPath())
+			return fmt.Errorf("%w: this gives up all other nodes for good; read %s --help, then add --accept-loss", errUsage, c.CommandPath())
 		}
-		if err := recovery.LeaveCluster(c.Context(), folder, newLogger(p.err, cfg)); err != nil {
+		if err := recovery.LeaveCluster(c.Context(), dataPath, newLogger(p.err, cfg)); err != nil {
 			return err
 		}
 		fmt.Fprintln(p.out, "This is a single server now. Start it without --join.")

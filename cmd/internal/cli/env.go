@@ -22,7 +22,7 @@ func (p *program) env() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "env",
 		Short: "Print shell lines that point AWS tools at the server",
-		Long: `Print shell lines that point AWS tools at the server on the data folder, with the root account's keys:
+		Long: `Print shell lines that point AWS tools at the server on the data directory, with the root account's keys:
 
   eval "$(aureole env)"                  sh, bash, zsh
   aureole env --shell fish | source      fish
@@ -35,13 +35,13 @@ variable (Debian 12 has 2.9), so for shells the lines also define a function "aw
 	config.AddFlags(c.Flags(), "data", "listen", "region", "tls-self-signed", "tls-cert", "tls-key")
 	shell := c.Flags().String("shell", "sh", "`kind` of lines: sh, fish or dotenv")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		dir, cfg, err := p.dataFolder(c)
+		dir, cfg, err := p.dataDir(c)
 		if err != nil {
 			return err
 		}
 		keys, err := readCredentials(datadir.CredentialsFile(dir))
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s holds no credentials; start a server on it first, or name its folder by --data", dir)
+			return fmt.Errorf("%s holds no credentials; start a server on it first, or name its directory by --data", dir)
 		}
 		if err != nil {
 			return err
@@ -55,7 +55,7 @@ variable (Debian 12 has 2.9), so for shells the lines also define a function "aw
 	return c
 }
 
-// locate returns the addresses of the server for a data folder. If the server runs, they come from its server.json,
+// locate returns the addresses of the server for a data directory. If the server runs, they come from its server.json,
 // otherwise from the settings.
 func locate(dir string, cfg config.Config) (datadir.Server, error) {
 	s, err := datadir.ReadServer(dir)

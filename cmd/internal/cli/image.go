@@ -139,7 +139,7 @@ unless it is one already. It boots in seconds, knows ssh, user data and instance
 			if dir == "" {
 				cache, err := os.UserCacheDir()
 				if err != nil {
-					return fmt.Errorf("%w; name a folder by --dir", err)
+					return fmt.Errorf("%w; name a directory by --dir", err)
 				}
 				dir = filepath.Join(cache, "aureole", "tinyimage")
 			}
@@ -153,7 +153,7 @@ unless it is one already. It boots in seconds, knows ssh, user data and instance
 			})
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", "", "`folder` to build in, kept for the next time; in the user's cache when not given")
+	c.Flags().StringVar(&dir, "dir", "", "`directory` to build in, kept for the next time; in the user's cache when not given")
 	c.Flags().StringVar(&cmdline, "cmdline", "", "additional `arguments` of the kernel, if the image is new")
 	return c
 }

@@ -16,8 +16,8 @@ import (
 // addRemoteFlags adds the flags that a command needs to find the server.
 func addRemoteFlags(c *cobra.Command) { config.AddFlags(c.PersistentFlags(), "data") }
 
-// dataFolder returns the first data folder, which has the files that commands need, and the settings.
-func (p *program) dataFolder(c *cobra.Command) (string, config.Config, error) {
+// dataDir returns the first data directory, which has the files that commands need, and the settings.
+func (p *program) dataDir(c *cobra.Command) (string, config.Config, error) {
 	cfg, err := config.Load(c.Flags(), p.environ)
 	if err != nil {
 		return "", cfg, err
@@ -25,9 +25,9 @@ func (p *program) dataFolder(c *cobra.Command) (string, config.Config, error) {
 	return datadir.Home(cfg.Data), cfg, nil
 }
 
-// client returns a client for the server of the data folder. It uses the socket in that folder.
+// client returns a client for the server of the data directory. It uses the socket in that directory.
 func (p *program) client(c *cobra.Command) (*adminapi.Client, error) {
-	dir, _, err := p.dataFolder(c)
+	dir, _, err := p.dataDir(c)
 	if err != nil {
 		return nil, err
 	}
@@ -43,7 +43,7 @@ func (p *program) client(c *cobra.Command) (*adminapi.Client, error) {
 func absolute(path string) (string, error) {
 	abs, err := filepath.Abs(path)
 	if err != nil {
-		return "", fmt.Errorf("folder %s: %w", path, err)
+		return "", fmt.Errorf("directory %s: %w", path, err)
 	}
 	return abs, nil
 }

@@ -17,14 +17,14 @@ func (p *program) restore() *cobra.Command {
 	var id, keyFile string
 	o := recovery.RestoreOptions{}
 	c := &cobra.Command{
-		Use:   "restore FOLDER|s3://BUCKET/PREFIX --data DIR",
-		Short: "Restore a backup into empty data folders",
-		Long: `Restore the newest backup, or that of --id, into the folders of --data, which must be absent or empty. Each of them becomes a
+		Use:   "restore DIRECTORY|s3://BUCKET/PREFIX --data DIR",
+		Short: "Restore a backup into empty data directories",
+		Long: `Restore the newest backup, or that of --id, into the directories of --data, which must be absent or empty. Each of them becomes a
 device; there may be more or fewer than the server had. A restore that was cut off is simply run again.
 
 A backup without keys needs the node.key of the server that was backed up (--node-key). Without it (--keys none) everything is
-restored but no server starts on the folders before the file is there: it opens users' secrets and encrypted objects.`,
-		Args: args(1, "FOLDER|s3://BUCKET/PREFIX --data DIR"),
+restored but no server starts on the directories before the file is there: it opens users' secrets and encrypted objects.`,
+		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX --data DIR"),
 	}
 	config.AddFlags(c.Flags(), "data")
 	f.define(c, "")

@@ -31,8 +31,8 @@ func (p *program) ring() *cobra.Command {
 		Short: "Show and change the devices of a running server",
 		Long: `Show how objects are placed, and change the devices while the server serves.
 
-A drained device gives away what it holds and can then be removed; one marked failed is written off and its
-copies are made again elsewhere. "ring plan" shows what a change would move before it is made.`,
+A drained device hands its blobs to the others and can then be removed; one marked failed is written off and its
+replicas are made again elsewhere. "ring plan" shows what a change would move before it is made.`,
 		Args: args(0, ""),
 	}
 	addRemoteFlags(c)
@@ -42,7 +42,7 @@ copies are made again elsewhere. "ring plan" shows what a change would move befo
 	c.RunE = show.RunE
 	c.AddCommand(show, p.ringAdd(f),
 		p.ringChange(f, "drain", "Move everything off a device", "is being drained"),
-		p.ringChange(f, "fail", "Write a device off; its copies are made again elsewhere", "is marked failed"),
+		p.ringChange(f, "fail", "Write a device off; its replicas are made again elsewhere", "is marked failed"),
 		p.ringChange(f, "activate", "Take a drained or failed device back", "is active"),
 		p.ringChange(f, "remove", "Remove a device that is drained or failed", "is removed"),
 		p.ringWeight(f), p.ringPlan(f))
@@ -66,7 +66,7 @@ func (p *program) ringShow(f *ringFlags) *cobra.Command {
 }
 
 func (p *program) ringAdd(f *ringFlags) *cobra.Command {
-	c := &cobra.Command{Use: "add DIR", Short: "Add a device in a data folder", Args: args(1, "DIR")}
+	c := &cobra.Command{Use: "add DIR", Short: "Add a device in a data directory", Args: args(1, "DIR")}
 	f.defineDevice(c)
 	c.RunE = func(c *cobra.Command, a []string) (err error) {
 		if f.device.Path, err = absolute(a[0]); err != nil {
@@ -211,11 +211,11 @@ func (p *program) printDevice(d adminapi.Device, asJSON bool, what string) error
 func printRing(w io.Writer, r adminapi.Ring) error {
 	fmt.Fprintf(w, "ring version %d: %d partitions, %d of %d replicas, writes wait for %d\n", r.Version, r.Partitions, r.Width, r.Replicas, r.Quorum)
 	fmt.Fprintf(w, "balance %.2f %%, dispersion %.2f %%, overload %.0f %%\n", r.Balance, r.Dispersion, 100*r.Overload)
-	copies := "counting the copies"
-	if r.PendingCopy >= 0 {
-		copies = fmt.Sprintf("%d copies", r.PendingCopy)
+	replicas := "counting the replicas"
+	if r.PendingReplicas >= 0 {
+		replicas = fmt.Sprintf("%d replicas", r.PendingReplicas)
 	}
-	fmt.Fprintf(w, "pending: %d partitions to move, %s to make or give away\n\n", r.PendingMoves, copies)
+	fmt.Fprintf(w, "pending: %d partitions to move, %s to create or remove\n\n", r.PendingMoves, replicas)
 	t := tabwriter.NewWriter(w, 0, 8, 2, ' ', 0)
 	fmt.Fprintln(t, "ID\tSTATE\tHEALTH\tZONE\tWEIGHT\tPARTITIONS\tOFF\tBLOBS\tUSED\tFREE\tPATH")
 	for _, d := range r.Devices {

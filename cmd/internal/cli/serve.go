@@ -107,14 +107,14 @@ func banner(w io.Writer, s *server.Server) {
 	if info.CABundle != "" {
 		fmt.Fprintf(w, "  authority     %s   (clients must trust it; aureole env sets it)\n", info.CABundle)
 	}
-	fmt.Fprintf(w, "  machines      %s\n", s.Machines())
+	fmt.Fprintf(w, "  hypervisor    %s\n", s.Hypervisor())
 	fmt.Fprintf(w, `
   In another shell:
     eval "$(%s env%s)"
     aws s3 mb s3://my-bucket
     aws s3 cp /etc/os-release s3://my-bucket/
 `, os.Args[0], dataFlag(s))
-	if s.RunsMachines() {
+	if s.RunsVMs() {
 		fmt.Fprintf(w, `
   A virtual machine, once "image tiny" has made the first image (make run does that by itself):
     aws ec2 create-key-pair --key-name me --key-type ed25519 --query KeyMaterial --output text > me.pem && chmod 600 me.pem
@@ -129,7 +129,7 @@ func banner(w io.Writer, s *server.Server) {
 `)
 }
 
-// dataFlag returns the --data flag that commands need, or an empty string for the default folder.
+// dataFlag returns the --data flag that commands need, or an empty string for the default directory.
 func dataFlag(s *server.Server) string {
 	if def := config.Default(); def.Validate() == nil && def.Data[0] == s.Data() {
 		return ""

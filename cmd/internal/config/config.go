@@ -28,7 +28,7 @@ const maxInlineLimit = 16 << 10
 
 // Config holds the settings of one server.
 type Config struct {
-	Data        []string // data folders; each has a device, and the first also has the store
+	Data        []string // data directories; each has a device, and the first also has the store
 	Listen      string   // host:port of the API
 	AdminListen string   // host:port of health and metrics; "off" for none
 	AdminHosts  []string // names that the Host header may have there, besides IP addresses and localhost
@@ -36,7 +36,7 @@ type Config struct {
 	MaxConnections  int      // connections at a time; 0 means as many as memory and file descriptors allow
 	SharedAddresses []string // address ranges of proxies and gateways, which may use all connections
 
-	Replicas       int      // copies of each large object; 0 means min(3, devices)
+	Replicas       int      // replicas of each large object; 0 means min(3, devices)
 	Region         string   // the region that the server reports
 	StrictRegion   bool     // refuse signatures for other regions
 	SigV4Only      bool     // refuse signatures of version 2
@@ -51,23 +51,23 @@ type Config struct {
 	CustomerKeysTLS   bool   // refuse SSE-C over plain HTTP
 
 	PublicAddresses []string // ranges of the public addresses for instances
-	StoreCopies     int      // 1 or 3; 0 chooses at the first start
+	StoreReplicas   int      // 1 or 3; 0 chooses at the first start
 
 	Join            string // token of the cluster to join
 	ComputeOnly     bool   // it joins without a replica of the store and without devices
-	ClusterAddress  string // host:port for other members
-	MemberName      string
-	MemberZone      string
+	ClusterAddress  string // host:port for other nodes
+	NodeName        string
+	NodeZone        string
 	ElectionTimeout time.Duration
 	HostLease       time.Duration
 	HostZone        string
 
 	LibvirtSocket  string        // path of libvirtd's socket
 	HostPrefix     string        // prefix for the names of taps, namespaces and nftables tables on the host
-	HostServices   []string      // ports of this machine that instances may reach besides the endpoint
+	HostServices   []string      // ports of this host that instances may reach besides the endpoint
 	PublicRouted   bool          // public addresses are reached from outside, so they are not masqueraded
 	EncryptOverlay bool          // packets of instances are encrypted between hosts
-	InstanceFolder string        // for disks and cached images; "" means a folder in the first data folder
+	InstanceDir    string        // for disks and cached images; "" means a directory in the first data directory
 	InstanceTypes  string        // file with instance types in addition to the built-in ones
 	VCPUOvercommit float64       // vCPUs that instances may have, per processor of the host
 	HostMemory     int64         // memory for instances in bytes; 0 means all of the host's
@@ -83,7 +83,7 @@ type Config struct {
 
 	TLSCert       string   // PEM file with the certificate chain
 	TLSKey        string   // PEM file with the certificate's key
-	TLSSelfSigned bool     // use a certificate of a CA that the server makes in the data folder
+	TLSSelfSigned bool     // use a certificate of a CA that the server makes in the data directory
 	TLSNames      []string // further names and addresses in the self-signed certificate
 
 	Audit         string // which calls are recorded: management, all or off
@@ -178,7 +178,7 @@ func (c *Config) ZoneNames() []string {
 // TLS reports whether the API is served over TLS.
 func (c *Config) TLS() bool { return c.TLSSelfSigned || c.TLSCert != "" }
 
-// Validate returns an error that names an invalid setting. It also makes the data folders absolute.
+// Validate returns an error that names an invalid setting. It also makes the data directories absolute.
 func (c *Config) Validate() error {
 	if err := c.validateData(); err != nil {
 		return err
@@ -259,7 +259,7 @@ func (c *Config) Validate() error {
 	if c.LifecycleDay < time.Second {
 		return fmt.Errorf("lifecycle-day: %v is below one second", c.LifecycleDay)
 	}
-	if err := c.validateMachines(); err != nil {
+	if err := c.validateInstances(); err != nil {
 		return err
 	}
 	return c.validateRoot()
@@ -274,8 +274,8 @@ func checkRanges(setting string, ranges []string) error {
 	return nil
 }
 
-// validateMachines validates the settings for instances.
-func (c *Config) validateMachines() error {
+// validateInstances validates the settings for instances.
+func (c *Config) validateInstances() error {
 	for _, a := range c.PublicAddresses {
 		p, err := netip.ParsePrefix(a)
 		if err != nil || !p.Addr().Is4() || p.Masked() != p || p.Bits() > 30 {
@@ -290,12 +290,12 @@ func (c *Config) validateMachines() error {
 			return fmt.Errorf("host-service: %w", err)
 		}
 	}
-	if c.InstanceFolder != "" {
-		abs, err := filepath.Abs(c.InstanceFolder)
+	if c.InstanceDir != "" {
+		abs, err := filepath.Abs(c.InstanceDir)
 		if err != nil {
-			return fmt.Errorf("instance-folder: %w", err)
+			return fmt.Errorf("instance-dir: %w", err)
 		}
-		c.InstanceFolder = abs
+		c.InstanceDir = abs
 	}
 	if c.InstanceTypes != "" {
 		abs, err := filepath.Abs(c.InstanceTypes)
@@ -313,10 +313,10 @@ func (c *Config) validateMachines() error {
 		return fmt.Errorf("quota-instances %d and quota-vcpus %d: neither may be negative", c.QuotaInstances, c.QuotaVCPUs)
 	case c.QuotaVolumes < 1:
 		return fmt.Errorf("quota-volumes: %d is not positive", c.QuotaVolumes)
-	case c.StoreCopies != 0 && c.StoreCopies != 1 && c.StoreCopies != 3:
-		return fmt.Errorf("store-copies: %d is not 1 or 3", c.StoreCopies)
-	case c.StoreCopies == 3 && c.Join != "":
-		return errors.New("store-copies: in a cluster the other members have the copies")
+	case c.StoreReplicas != 0 && c.StoreReplicas != 1 && c.StoreReplicas != 3:
+		return fmt.Errorf("store-replicas: %d is not 1 or 3", c.StoreReplicas)
+	case c.StoreReplicas == 3 && c.Join != "":
+		return errors.New("store-replicas: in a cluster the other nodes have the replicas")
 	case c.HostLease < 5*time.Second || c.HostLease > time.Hour:
 		return fmt.Errorf("host-lease: %v is not between 5s and 1h", c.HostLease)
 	case c.HostZone != "" && !slices.Contains(c.ZoneNames(), c.HostZone):
@@ -335,12 +335,12 @@ func (c *Config) validateMachines() error {
 
 func (c *Config) validateData() error {
 	if len(c.Data) == 0 {
-		return fmt.Errorf("data: at least one folder is needed")
+		return fmt.Errorf("data: at least one directory is needed")
 	}
 	seen := map[string]bool{}
 	for i, d := range c.Data {
 		if d == "" {
-			return fmt.Errorf("data: an empty folder name")
+			return fmt.Errorf("data: an empty directory name")
 		}
 		abs, err := filepath.Abs(d)
 		if err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // load parses args as serve would and loads with the environment and the YAML text.
@@ -129,7 +131,7 @@ func TestErrorsNameTheSettingAndItsOrigin(t *testing.T) {
 		{"tiny limit", "memory-limit: 1KiB\n", nil, nil, []string{"memory-limit"}},
 		{"address", "", nil, []string{"--listen", "9000"}, []string{"listen"}},
 		{"port", "", nil, []string{"--admin-listen", "localhost:notaport"}, []string{"admin-listen"}},
-		{"same folder twice", "", nil, []string{"--data", "/a", "--data", "/a/"}, []string{"data", "twice"}},
+		{"same directory twice", "", nil, []string{"--data", "/a", "--data", "/a/"}, []string{"data", "twice"}},
 		{"certificate without key", "", nil, []string{"--tls-cert", "c.pem"}, []string{"tls-cert", "tls-key"}},
 		{"both kinds of TLS", "", nil, []string{"--tls-cert=c", "--tls-key=k", "--tls-self-signed"}, []string{"tls-self-signed"}},
 		{"names without certificate", "", nil, []string{"--tls-name=x"}, []string{"tls-name"}},
@@ -232,5 +234,36 @@ func TestHostServices(t *testing.T) {
 		if got := fmt.Sprint(h.At, " ", h.UDP); err != nil || got != want {
 			t.Errorf("%s: %s, %v, want %s", text, got, err, want)
 		}
+	}
+}
+
+func TestOldNamesStillWork(t *testing.T) {
+	want := config.Default()
+	want.NodeName, want.NodeZone, want.StoreReplicas, want.InstanceDir = "n", "z", 3, "/i"
+	testutil.Must(t, want.Validate())
+	var yaml string
+	var environ, args []string
+	for name, value := range map[string]string{
+		"member-name": "n", "member-zone": "z", "store-copies": "3", "instance-folder": "/i",
+	} {
+		yaml += name + ": " + value + "\n"
+		environ = append(environ, config.Setting{Name: name}.Env()+"="+value)
+		args = append(args, "--"+name, value)
+	}
+	file := filepath.Join(t.TempDir(), "old.yaml")
+	testutil.Must(t, os.WriteFile(file, []byte(yaml), 0o600))
+	for _, source := range []struct{ args, environ []string }{
+		{args: args}, {environ: environ}, {args: []string{"--config", file}},
+		{args: args, environ: []string{"AUREOLE_NODE_NAME=overridden by the flag"}},
+	} {
+		flags := pflag.NewFlagSet("serve", pflag.ContinueOnError)
+		config.AddFlags(flags)
+		testutil.Must(t, flags.Parse(source.args))
+		if got, err := config.Load(flags, source.environ); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("Load with %q returned %+v, %v; want %+v", source, got, err, want)
+		}
+	}
+	if unknown := config.UnknownEnv(environ); unknown != nil {
+		t.Errorf("UnknownEnv warns about %q, want no warning", unknown)
 	}
 }

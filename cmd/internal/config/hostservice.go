@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// HostService is a port of this machine that instances may reach.
+// HostService is a port of this host that instances may reach.
 type HostService struct {
 	UDP bool
 	At  netip.AddrPort // the unspecified address means all addresses of the machine

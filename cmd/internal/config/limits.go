@@ -13,7 +13,7 @@ import (
 )
 
 // Resources that the parts of a server use if there are enough, and those that are reserved for listeners, locks, logs and
-// connections to other machines.
+// connections to other nodes.
 const (
 	maxConnections   = 16384
 	storeFiles       = 1000 // open tables of the store
@@ -22,7 +22,7 @@ const (
 	AdminConnections = 32   // connections for health and metrics
 	otherFiles       = 64
 
-	// Memory per upload: the buffers of its connection and those for the blob, and the buffers for each copy of the blob.
+	// Memory per upload: the buffers of its connection and those for the blob, and the buffers for each replica of the blob.
 	memoryPerUpload  = 128 << 10
 	memoryPerReplica = 256 << 10
 )

@@ -47,18 +47,21 @@ func load(fs *pflag.FlagSet, environ []string) (Config, error) {
 	}
 	fromEnv, fromFlags := map[string]any{}, map[string]any{}
 	for _, s := range Settings() {
-		if v, ok := env[s.Env()]; ok && v != "" {
-			fromEnv[s.Name], origin[s.Name] = v, s.Env()
+		for _, name := range s.names() {
+			if v := env[envName(name)]; v != "" {
+				fromEnv[s.Name], origin[s.Name] = v, envName(name)
+			}
 		}
-		if fs == nil {
-			continue
-		}
-		if f := fs.Lookup(s.Name); f != nil && f.Changed {
-			origin[s.Name] = "--" + s.Name
-			if v, ok := f.Value.(pflag.SliceValue); ok {
-				fromFlags[s.Name] = v.GetSlice()
+		for _, name := range s.names() {
+			if fs == nil || !fs.Changed(name) {
+				continue
+			}
+			origin[s.Name] = "--" + name
+			value := fs.Lookup(name).Value
+			if list, ok := value.(pflag.SliceValue); ok {
+				fromFlags[s.Name] = list.GetSlice()
 			} else {
-				fromFlags[s.Name] = f.Value.String()
+				fromFlags[s.Name] = value.String()
 			}
 		}
 	}
@@ -85,7 +88,9 @@ func load(fs *pflag.FlagSet, environ []string) (Config, error) {
 func UnknownEnv(environ []string) []string {
 	known := map[string]bool{"AUREOLE_CONFIG": true, "AUREOLE_BACKUP_PASSPHRASE": true}
 	for _, s := range Settings() {
-		known[s.Env()] = true
+		for _, name := range s.names() {
+			known[envName(name)] = true
+		}
 	}
 	var unknown []string
 	for name := range envMap(environ) {
@@ -118,6 +123,15 @@ func readFile(name string) (*koanf.Koanf, error) {
 	known := make([]string, 0, 32)
 	for _, s := range Settings() {
 		known = append(known, s.Name)
+		if s.OldName != "" && k.Exists(s.OldName) {
+			if k.Exists(s.Name) {
+				return nil, fmt.Errorf("%s: %q is the old name of %q; give only one of them", name, s.OldName, s.Name)
+			}
+			if err := k.Set(s.Name, k.Get(s.OldName)); err != nil {
+				return nil, fmt.Errorf("%s: %w", name, err)
+			}
+			k.Delete(s.OldName)
+		}
 	}
 	for key := range k.Raw() {
 		if oneOf(key, known) {

@@ -20,7 +20,7 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 		"route-tables-per-vpc": &l.RouteTablesPerVPC, "routes-per-table": &l.RoutesPerTable, "network-acls-per-vpc": &l.ACLsPerVPC,
 		"entries-per-network-acl": &l.EntriesPerACL, "dhcp-options": &l.DHCPOptions,
 	}
-	const most = 1_000_000
+	const maxQuota = 1_000_000
 	for _, q := range c.Quotas {
 		name, value, _ := strings.Cut(q, "=")
 		to := names[name]
@@ -28,8 +28,8 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 			return l, fmt.Errorf("quota %q: want NAME=NUMBER with one of %s", q, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
 		}
 		n, err := strconv.Atoi(value)
-		if err != nil || n < 1 || n > most {
-			return l, fmt.Errorf("quota %q: the number is one of 1 to %d", q, most)
+		if err != nil || n < 1 || n > maxQuota {
+			return l, fmt.Errorf("quota %q: the number is one of 1 to %d", q, maxQuota)
 		}
 		*to = n
 	}

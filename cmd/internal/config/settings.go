@@ -9,23 +9,34 @@ import (
 // Setting describes one setting. The flags, the environment variables, the keys of the file and the table in
 // docs/operations.md are all made from the list of settings.
 type Setting struct {
-	Name   string // name of the flag and the key
-	Usage  string
-	NoFlag bool // there is no flag: other users could see a secret on the command line with ps
-	Secret bool // never print the value
+	Name    string // name of the flag and the key
+	OldName string // an earlier name, which still works everywhere but is not shown in the help
+	Usage   string
+	NoFlag  bool // there is no flag: other users could see a secret on the command line with ps
+	Secret  bool // never print the value
 
 	field func(*Config) any // returns a pointer to the field, whose type determines how the value is parsed
 }
 
 // Env returns the name of the environment variable.
-func (s Setting) Env() string {
-	return "AUREOLE_" + strings.ToUpper(strings.ReplaceAll(s.Name, "-", "_"))
+func (s Setting) Env() string { return envName(s.Name) }
+
+func envName(name string) string {
+	return "AUREOLE_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+}
+
+// names returns the names that the setting has had, the current one last.
+func (s Setting) names() []string {
+	if s.OldName == "" {
+		return []string{s.Name}
+	}
+	return []string{s.OldName, s.Name}
 }
 
 // Settings returns all settings, in the order of the documentation.
 func Settings() []Setting {
 	return []Setting{
-		{Name: "data", Usage: "data `folder`; repeat for more devices (the first also holds the store)",
+		{Name: "data", Usage: "data `directory`; repeat for more devices (the first also holds the store)",
 			field: func(c *Config) any { return &c.Data }},
 		{Name: "listen", Usage: "`host:port` of the S3 and EC2 endpoint", field: func(c *Config) any { return &c.Listen }},
 		{Name: "admin-listen", Usage: "`host:port` of health and metrics, or off",
@@ -36,21 +47,24 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.MaxConnections }},
 		{Name: "shared-addresses", Usage: "`range` of proxies and gateways, which may take all connections while others leave some; repeatable",
 			field: func(c *Config) any { return &c.SharedAddresses }},
-		{Name: "replicas", Usage: "copies of each object on different devices; 0 means min(3, devices)",
+		{Name: "replicas", Usage: "replicas of each object on different devices; 0 means min(3, devices)",
 			field: func(c *Config) any { return &c.Replicas }},
-		{Name: "store-copies", Usage: "3 keeps the store on three data folders, 1 on the first; 0 is 3 for a new server with three, and else changes nothing",
-			field: func(c *Config) any { return &c.StoreCopies }},
-		{Name: "join", Usage: "`token` of the cluster to join with empty folders; not needed after the first start", Secret: true,
+		{Name: "store-replicas", OldName: "store-copies",
+			Usage: "3 keeps the store on three data directories, 1 on the first; 0 is 3 for a new server with three, and else changes nothing",
+			field: func(c *Config) any { return &c.StoreReplicas }},
+		{Name: "join", Usage: "`token` of the cluster to join with empty directories; not needed after the first start", Secret: true,
 			field: func(c *Config) any { return &c.Join }},
 		{Name: "compute-only", Usage: "with --join: run instances, but store no records and no objects; not needed after the first start",
 			field: func(c *Config) any { return &c.ComputeOnly }},
-		{Name: "cluster-address", Usage: "`host:port` by which other members reach this one; this machine's address and 9002 if empty",
+		{Name: "cluster-address", Usage: "`host:port` by which other nodes reach this one; this machine's address and 9002 if empty",
 			field: func(c *Config) any { return &c.ClusterAddress }},
-		{Name: "member-name", Usage: "`name` under which this server joins a cluster; the host name if empty",
-			field: func(c *Config) any { return &c.MemberName }},
-		{Name: "member-zone", Usage: "`name` of what members fail together with, such as a rack; copies are spread over zones",
-			field: func(c *Config) any { return &c.MemberZone }},
-		{Name: "election-timeout", Usage: "`time` that a leader may be silent before members elect another; the same on all",
+		{Name: "node-name", OldName: "member-name",
+			Usage: "`name` under which this server joins a cluster; the host name if empty",
+			field: func(c *Config) any { return &c.NodeName }},
+		{Name: "node-zone", OldName: "member-zone",
+			Usage: "`name` of the failure domain of this node, such as a rack; replicas are spread over zones",
+			field: func(c *Config) any { return &c.NodeZone }},
+		{Name: "election-timeout", Usage: "`time` that a leader may be silent before nodes elect another; the same on all",
 			field: func(c *Config) any { return &c.ElectionTimeout }},
 		{Name: "host-lease", Usage: "`time` without the cluster after which a host pauses the guests that others can recover",
 			field: func(c *Config) any { return &c.HostLease }},
@@ -61,7 +75,7 @@ func Settings() []Setting {
 			field: func(c *Config) any { return &c.StrictRegion }},
 		{Name: "sigv4-only", Usage: "refuse signatures of Version 2, which leave parts of a request unsigned",
 			field: func(c *Config) any { return &c.SigV4Only }},
-		{Name: "s3-dialect", Usage: "whose `answers` S3 gives where servers differ: aws (Amazon S3) or ceph (Ceph's RADOS Gateway)",
+		{Name: "s3-dialect", Usage: "whose `responses` S3 gives where servers differ: aws (Amazon S3) or ceph (Ceph's RADOS Gateway)",
 			field: func(c *Config) any { return &c.S3Dialect }},
 		{Name: "zones", Usage: "how many availability zones EC2 offers", field: func(c *Config) any { return &c.Zones }},
 		{Name: "domain", Usage: "base `name` for virtual-host addressing, BUCKET.NAME; repeatable",
@@ -79,20 +93,21 @@ func Settings() []Setting {
 		{Name: "libvirt-socket", Usage: "UNIX `socket` of libvirtd", field: func(c *Config) any { return &c.LibvirtSocket }},
 		{Name: "public-addresses", Usage: "`range` that public addresses of instances come from; repeatable",
 			field: func(c *Config) any { return &c.PublicAddresses }},
-		{Name: "host-prefix", Usage: "two or three `letters` that begin the names of taps and namespaces; differs between servers of one machine",
+		{Name: "host-prefix", Usage: "two or three `letters` that begin the names of taps and namespaces; differs between servers on one host",
 			field: func(c *Config) any { return &c.HostPrefix }},
-		{Name: "host-service", Usage: "`port` of this machine that instances may reach beside the endpoint: 3142, 123/udp, 192.0.2.1:3142; repeatable",
+		{Name: "host-service", Usage: "`port` of this host that instances may reach beside the endpoint: 3142, 123/udp, 192.0.2.1:3142; repeatable",
 			field: func(c *Config) any { return &c.HostServices }},
 		{Name: "public-routed", Usage: "the network delivers public addresses to the hosts: instances leave as those, not as their host",
 			field: func(c *Config) any { return &c.PublicRouted }},
-		{Name: "encrypt-overlay", Usage: "encrypt the packets of instances between hosts; on all members or none",
+		{Name: "encrypt-overlay", Usage: "encrypt the packets of instances between hosts; on all nodes or none",
 			field: func(c *Config) any { return &c.EncryptOverlay }},
-		{Name: "instance-folder", Usage: "`folder` for disks of instances and cached images; in the first data folder if empty",
-			field: func(c *Config) any { return &c.InstanceFolder }},
+		{Name: "instance-dir", OldName: "instance-folder",
+			Usage: "`directory` for disks of instances and cached images; in the first data directory if empty",
+			field: func(c *Config) any { return &c.InstanceDir }},
 		{Name: "instance-types", Usage: "`file` (YAML or JSON) of instance types to add, change or hide",
 			field: func(c *Config) any { return &c.InstanceTypes }},
 		{Name: "vcpu-overcommit", Usage: "virtual processors given out per processor", field: func(c *Config) any { return &c.VCPUOvercommit }},
-		{Name: "host-memory", Usage: "memory that instances may have, as `size`; 0 for all of the machine's",
+		{Name: "host-memory", Usage: "memory that instances may have, as `size`; 0 for all of the host's",
 			field: func(c *Config) any { return (*size)(&c.HostMemory) }},
 		{Name: "quota-instances", Usage: "instances that an account may have", field: func(c *Config) any { return &c.QuotaInstances }},
 		{Name: "quota-vcpus", Usage: "virtual processors that an account's running instances may have",
@@ -105,7 +120,7 @@ func Settings() []Setting {
 		{Name: "tls-cert", Usage: "PEM `file` of the certificate chain; read again when it changes",
 			field: func(c *Config) any { return &c.TLSCert }},
 		{Name: "tls-key", Usage: "PEM `file` of the certificate's key", field: func(c *Config) any { return &c.TLSKey }},
-		{Name: "tls-self-signed", Usage: "serve TLS with a certificate made and renewed in the data folder",
+		{Name: "tls-self-signed", Usage: "serve TLS with a certificate made and renewed in the data directory",
 			field: func(c *Config) any { return &c.TLSSelfSigned }},
 		{Name: "tls-name", Usage: "further `name` or address of the self-signed certificate; repeatable",
 			field: func(c *Config) any { return &c.TLSNames }},
@@ -127,7 +142,7 @@ func Settings() []Setting {
 		{Name: "memory-limit", Usage: "soft limit of the heap, as `size`; auto is a quarter of the memory, 0 is none",
 			field: func(c *Config) any { return (*memoryLimit)(&c.MemoryLimit) }},
 		{Name: "cache-size", Usage: "block cache of the store, as `size`", field: func(c *Config) any { return (*size)(&c.CacheSize) }},
-		{Name: "inline-limit", Usage: "`size` up to which bodies lie in the store, and so on every member; 0 puts all on the devices",
+		{Name: "inline-limit", Usage: "`size` up to which bodies lie in the store, and so on every node; 0 puts all on the devices",
 			field: func(c *Config) any { return (*size)(&c.InlineLimit) }},
 		{Name: "shutdown-timeout", Usage: "`time` that requests in flight get when the server stops",
 			field: func(c *Config) any { return &c.ShutdownTimeout }},
@@ -169,6 +184,11 @@ func AddFlags(fs *pflag.FlagSet, names ...string) {
 		default:
 			// Load parses the other types, so that the error for an invalid value is the same for all sources.
 			fs.String(s.Name, show(p), usage)
+		}
+		if s.OldName != "" {
+			old := *fs.Lookup(s.Name) // shares the value
+			old.Name, old.Hidden = s.OldName, true
+			fs.AddFlag(&old)
 		}
 	}
 }

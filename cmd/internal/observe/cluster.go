@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 )
 
-// Cluster is a collector for what a member knows of the shards and of the other members.
+// Cluster is a collector for what a node knows of the shards and of the other nodes.
 type Cluster struct {
 	Shards    func() []replicated.ShardStatus // none while the server is alone
 	Node      func() *cluster.Node
@@ -30,19 +30,19 @@ func (c Cluster) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("aureole_cluster_"+name, help, nil, labels), prometheus.GaugeValue, float64(v))
 	}
 	flag := func(name, help string, is bool) { number(name, help, map[bool]uint64{true: 1}[is]) }
-	number("differing_shards", "Shards whose replicas differed when this member last compared them.", uint64(c.Differing()))
+	number("differing_shards", "Shards whose replicas differed when this node last compared them.", uint64(c.Differing()))
 	for _, m := range n.Roster().Current() {
 		labels = prometheus.Labels{"member": m.Name}
-		flag("member_up", "1 if the member answers this one.", n.Up(m.ID))
+		flag("member_up", "1 if the node responds to this node.", n.Up(m.ID))
 	}
 	for i, s := range shards {
 		labels = prometheus.Labels{"shard": strconv.Itoa(i)}
-		flag("has_leader", "1 if this member knows a leader of the shard.", s.Leader != "")
-		flag("is_leader", "1 if this member leads the shard.", s.Leader == n.ID())
-		flag("outdated", "1 if this member was started from an older copy of its folder and has not caught up.", s.Outdated)
-		number("voters", "Members that vote for the shard.", uint64(len(s.Voters)))
+		flag("has_leader", "1 if this node knows a leader of the shard.", s.Leader != "")
+		flag("is_leader", "1 if this node leads the shard.", s.Leader == n.ID())
+		flag("outdated", "1 if this node was started from an older copy of its directory and has not caught up.", s.Outdated)
+		number("voters", "Nodes that vote for the shard.", uint64(len(s.Voters)))
 		number("term", "Term of Raft, which grows with each election.", s.Term)
-		number("logged_position", "Last entry in this member's log.", s.Logged)
-		number("applied_position", "Last entry that this member has applied.", s.Position)
+		number("logged_position", "Last entry in this node's log.", s.Logged)
+		number("applied_position", "Last entry that this node has applied.", s.Position)
 	}
 }

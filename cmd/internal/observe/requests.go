@@ -35,13 +35,13 @@ func NewRequests(service string) *Requests {
 		return prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "aureole", Subsystem: service, Name: name, Help: help}, labels)
 	}
 	return &Requests{
-		total:    counter("requests_total", "Answered requests by operation and class of status.", "operation", "status"),
+		total:    counter("requests_total", "Completed requests by operation and class of status.", "operation", "status"),
 		received: counter("received_bytes_total", "Bytes of request bodies, as decoded.", "operation"),
 		sent:     counter("sent_bytes_total", "Bytes of response bodies.", "operation"),
 		errors:   counter("errors_total", "Failed requests by operation and error code.", "operation", "code"),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: "aureole", Subsystem: service, Name: "request_seconds",
-			Help: "Time from the start of a request to the end of its answer.", Buckets: latencyBuckets,
+			Help: "Time from the start of a request to the end of its response.", Buckets: latencyBuckets,
 		}, []string{"operation"}),
 	}
 }

@@ -71,7 +71,7 @@ func (s *Server) notReady() (reasons []string) {
 		return []string{"starting"}
 	}
 	if s.host.Starting() {
-		reasons = append(reasons, "the machines of this host are being opened")
+		reasons = append(reasons, "the agent of this host is starting")
 	}
 	if s.draining.Load() {
 		reasons = append(reasons, "stopping")

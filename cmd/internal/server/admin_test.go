@@ -51,7 +51,7 @@ func TestAdminConnectionsAreBounded(t *testing.T) {
 }
 
 // A server that lacks a device is ready, and says what is missing for as long as it is.
-func TestReadyNamesDevicesAway(t *testing.T) {
+func TestReadyNamesFailedDevices(t *testing.T) {
 	c := settings(t.TempDir())
 	for range 2 {
 		c.Data = append(c.Data, t.TempDir())
@@ -150,6 +150,15 @@ func TestAdminCallsReachTheServices(t *testing.T) {
 	}
 	if result, err := c.RunTask(ctx, "scrub"); err != nil || result.Task != "scrub" {
 		t.Errorf("RunTask = %+v, %v; want the result of a scrub", result, err)
+	}
+
+	for range 4 {
+		_, _, release, err := c.Snapshot(ctx)
+		testutil.Must(t, err)
+		defer release()
+	}
+	if _, _, _, err := c.Snapshot(ctx); !errors.As(err, &refusal) || refusal.Status != http.StatusBadRequest {
+		t.Errorf("a fifth snapshot returned %v, want status 400", err)
 	}
 	r.stop()
 	testutil.Must(t, r.wait(t))

@@ -36,7 +36,7 @@ func (s *Server) openCompute(ctx context.Context) error {
 	if s.types, err = s.cfg.LoadInstanceTypes(); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(s.scratchFolder()); err != nil {
+	if err := os.RemoveAll(s.scratchDir()); err != nil {
 		return fmt.Errorf("images that a crash cut off: %w", err)
 	}
 	images, err := systembucket.Open(ctx, systembucket.Config{
@@ -48,7 +48,7 @@ func (s *Server) openCompute(ctx context.Context) error {
 	s.images = images
 	c := controlplane.Config{
 		Store: s.store, Network: s.networks, IAM: s.iam, Objects: images, Upload: images.Upload, Inspector: diskimage.Inspector{}, Logger: s.log.With("part", "compute"),
-		Scratch: s.scratchFolder(), Quotas: records.Quotas{Instances: int64(s.cfg.QuotaInstances), VCPUs: int64(s.cfg.QuotaVCPUs), Volumes: int64(s.cfg.QuotaVolumes)},
+		Scratch: s.scratchDir(), Quotas: records.Quotas{Instances: int64(s.cfg.QuotaInstances), VCPUs: int64(s.cfg.QuotaVCPUs), Volumes: int64(s.cfg.QuotaVolumes)},
 		Visible: s.cfg.TerminatedFor, Types: typesOf(s.types), Keys: keyPair, Controllers: &s.controllers,
 	}
 	c.Disabled, c.Console, c.Screenshot, c.KMS = s.hostCalls.WhyNoHost, s.hostCalls.Console, s.hostCalls.Screenshot, s.keys

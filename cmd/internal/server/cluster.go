@@ -14,7 +14,7 @@ func (s *Server) join(ctx context.Context) (err error) {
 	s.node, err = cluster.Join(ctx, cluster.NodeConfig{
 		Dir: s.dir, DataDirs: s.cfg.Data, Token: s.cfg.Join, ComputeOnly: s.cfg.ComputeOnly,
 		Address: s.cfg.ClusterAddress, EndpointIP: s.listener.Addr().(*net.TCPAddr).IP,
-		Name: s.cfg.MemberName, Zone: s.cfg.MemberZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
+		Name: s.cfg.NodeName, Zone: s.cfg.NodeZone, Region: s.cfg.Region, Host: s.cfg.Hypervisor != "off",
 		ElectionTimeout: s.cfg.ElectionTimeout, Logger: s.log,
 		CreateSharedFiles: func() error { _, err := s.hostKeys.Identity(); return err },
 	})

@@ -29,14 +29,14 @@ func (h logHooks) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func memberSettings(t *testing.T, name, ip string) config.Config {
+func nodeSettings(t *testing.T, name, ip string) config.Config {
 	c := settings(t.TempDir())
-	l, err := net.Listen("tcp", ip+":0") // a member must keep its port, or two that restart would not find each other
+	l, err := net.Listen("tcp", ip+":0") // a node must keep its port, or two that restart would not find each other
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	c.MemberName, c.ClusterAddress, c.Hypervisor = name, l.Addr().String(), "off"
+	c.NodeName, c.ClusterAddress, c.Hypervisor = name, l.Addr().String(), "off"
 	return c
 }
 
@@ -56,7 +56,7 @@ func token(t *testing.T, c config.Config) string {
 }
 
 func TestStartOutlastsALostMajority(t *testing.T) {
-	first, second := memberSettings(t, "first", "127.0.7.1"), memberSettings(t, "second", "127.0.7.2")
+	first, second := nodeSettings(t, "first", "127.0.7.1"), nodeSettings(t, "second", "127.0.7.2")
 	a := start(t, first)
 	waitFor(t, func() bool { _, err := os.Stat(filepath.Join(first.Data[0], "server.json")); return err == nil })
 	second.Join = token(t, first)

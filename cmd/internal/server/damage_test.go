@@ -30,7 +30,7 @@ import (
 )
 
 var (
-	damageCases = flag.Int("damage.cases", testutil.Size(12, 60), "how many damages TestDamagedFolder tries")
+	damageCases = flag.Int("damage.cases", testutil.Size(12, 60), "how many damages TestDamagedDirectory tries")
 	damageSeed  = flag.Uint64("damage.seed", 0, "chooses them; 0 is the default of the tier")
 	damageOnly  = flag.String("damage.only", "", "only files with this in their path")
 )
@@ -42,9 +42,9 @@ func damageSettings(dir string) config.Config {
 	return c
 }
 
-// realFolder makes a data folder as a server leaves it when it is killed: after several starts, with objects of all sizes, some
+// realDirectory makes a data directory as a server leaves it when it is killed: after several starts, with objects of all sizes, some
 // of them encrypted.
-func realFolder(t *testing.T) (dir string, objects map[string][]byte) {
+func realDirectory(t *testing.T) (dir string, objects map[string][]byte) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
 	objects = make(map[string][]byte)
@@ -74,7 +74,7 @@ func realFolder(t *testing.T) (dir string, objects map[string][]byte) {
 		}
 		if life == 2 {
 			killed := filepath.Join(t.TempDir(), "killed")
-			copyFolder(t, killed, dir)
+			copyDirectory(t, killed, dir)
 			dir = killed
 		}
 		r.stop()
@@ -106,8 +106,8 @@ func filesOf(t *testing.T, dir string) map[string][]byte {
 	return files
 }
 
-// hurt does one of the things that happen to a file, or to two, and says what.
-func hurt(t *testing.T, rng *rand.Rand, dir string, names []string, files map[string][]byte) (damaged []string, what string) {
+// damageFile does one of the things that happen to a file, or to two, and says what.
+func damageFile(t *testing.T, rng *rand.Rand, dir string, names []string, files map[string][]byte) (damaged []string, what string) {
 	t.Helper()
 	name := names[rng.IntN(len(names))]
 	damaged = []string{name}
@@ -152,11 +152,11 @@ func hurt(t *testing.T, rng *rand.Rand, dir string, names []string, files map[st
 	return damaged, fmt.Sprintf("%s at %d of %d", what, at, len(files[name]))
 }
 
-// TestDamagedFolder hurts the files of a real data folder, one at a time, and starts the server on it. Each answered object is
+// TestDamagedDirectory hurts the files of a real data directory, one at a time, and starts the server on it. Each answered object is
 // served as it was, or what is wrong is said: by the start, which then costs nothing, or by an error for that object. No
 // object ever seems not to exist, and nothing that holds it is removed. "make damage" tries thousands.
-func TestDamagedFolder(t *testing.T) {
-	dir, objects := realFolder(t)
+func TestDamagedDirectory(t *testing.T) {
+	dir, objects := realDirectory(t)
 	files := filesOf(t, dir)
 	var names []string
 	for name := range files {
@@ -169,8 +169,8 @@ func TestDamagedFolder(t *testing.T) {
 	var refused, partly, whole int
 	for n := range *damageCases {
 		work := filepath.Join(t.TempDir(), "data")
-		copyFolder(t, work, dir)
-		damaged, what := hurt(t, rng, work, names, files)
+		copyDirectory(t, work, dir)
+		damaged, what := damageFile(t, rng, work, names, files)
 		failed, err := serveDamaged(t, work, objects)
 		switch {
 		case errors.Is(err, errLost):
@@ -250,8 +250,8 @@ func collect(t *testing.T, dir string) {
 	_, _ = cl.RunTask(ctx, "gc") // it may meet the damage
 }
 
-// copyFolder copies files and folders, and leaves out sockets.
-func copyFolder(t *testing.T, to, from string) {
+// copyDirectory copies files and directories, and leaves out sockets.
+func copyDirectory(t *testing.T, to, from string) {
 	t.Helper()
 	for name, p := range filesOf(t, from) {
 		if err := os.MkdirAll(filepath.Dir(filepath.Join(to, name)), 0o700); err != nil {

@@ -1,10 +1,10 @@
 // Package server connects the parts of the server. It opens them in the order of their dependencies, listens for requests,
 // and closes the parts in reverse order.
 //
-//	data folder -> addresses -> admin API -> store -> identities -> keys -> ring and devices -> objects -> repair ->
-//	networks -> instances -> machines of this host -> S3, EC2
+//	data directory -> addresses -> admin API -> store -> identities -> keys -> ring and devices -> objects -> repair ->
+//	networks -> instances -> agent of this host -> S3, EC2
 //
-// Open returns a server whose parts all work, or an error, and then nothing stays open. Requests are answered only after
+// Open returns a server whose parts all work, or an error, and then nothing stays open. Requests are served only after
 // that, but the admin API reports the state of the server from the beginning to the end. Run returns when every request
 // has ended or its connection was closed, every background task has stopped, and everything is closed. The server also
 // starts if a device is missing, as long as there is a quorum for writes, and if the hypervisor is missing, which it waits
@@ -14,12 +14,10 @@
 package server
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -37,7 +35,6 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/observe"
 	"github.com/aureole-cloud/aureole/core/audit"
 	"github.com/aureole-cloud/aureole/core/cluster"
-	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/compute/controlplane"
 	"github.com/aureole-cloud/aureole/core/controller"
 	"github.com/aureole-cloud/aureole/core/delivery"
@@ -52,7 +49,6 @@ import (
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 	"github.com/aureole-cloud/aureole/storage/datadir"
 	"github.com/aureole-cloud/aureole/storage/kv"
-	"github.com/aureole-cloud/aureole/storage/kv/local"
 	"github.com/aureole-cloud/aureole/storage/peer"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
@@ -127,7 +123,7 @@ func (s *Server) background(what string, run func(context.Context)) {
 	s.onClose(what, func() error { cancel(); running.Wait(); return nil })
 }
 
-// Open opens all parts and the listeners. Requests are answered only after Run is called. A member of a cluster waits
+// Open opens all parts and the listeners. Requests are served only after Run is called. A node of a cluster waits
 // for a majority, also if it loses that halfway.
 func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (*Server, error) {
 	for {
@@ -141,7 +137,7 @@ func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (*Server, er
 		if err = errors.Join(err, s.close()); !noMajority || !peer.Sleep(ctx, time.Second) {
 			return nil, err
 		}
-		log.Warn("the other members were lost during the start; starting again", "err", err)
+		log.Warn("the other nodes were lost during the start; starting again", "err", err)
 	}
 }
 
@@ -152,7 +148,7 @@ func (s *Server) open(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
 		s.openDir, s.listen, s.openAdmin, s.join, s.openSealer, s.openTLS, s.openStore, s.resumeNode,
 		s.openIAM, s.openKeys, s.openTargets, s.openDevices, s.openObjects, s.openRepair,
-		s.openNetwork, s.openCompute, s.openCluster, s.openMachines, s.openAudit, s.openFront, s.activateNode,
+		s.openNetwork, s.openCompute, s.openCluster, s.startHost, s.openAudit, s.openFront, s.activateNode,
 	} {
 		if err := step(ctx); err != nil {
 			return err
@@ -162,143 +158,6 @@ func (s *Server) open(ctx context.Context) error {
 		return err
 	}
 	s.enableAdmin()
-	return nil
-}
-
-func (s *Server) openDir(context.Context) (err error) {
-	if s.dir, err = datadir.Open(datadir.Home(s.cfg.Data)); err != nil {
-		return err
-	}
-	s.onClose("data folder", s.dir.Close)
-	if _, err := os.Stat(s.dir.Store()); errors.Is(err, fs.ErrNotExist) && !s.dir.Started() && s.cfg.Join == "" {
-		s.log.Info("new server: the data folder was empty; if it should not be, stop and mount its disk", "data", s.cfg.Data[0])
-	}
-	return os.RemoveAll(s.dir.Snapshots()) // left by a killed process
-}
-
-func (s *Server) openSealer(context.Context) error {
-	// Make the key before the store. So if there is a store without a key, the key was lost, and this is not the first
-	// start.
-	key, err := s.dir.NodeKey()
-	if err != nil {
-		return err
-	}
-	s.sealer, err = iam.NewSealer(key)
-	return err
-}
-
-func (s *Server) openStore(ctx context.Context) (err error) {
-	c := datadir.StoreConfig{Engine: local.Default(""), DataDirs: s.cfg.Data, Replicas: s.cfg.StoreCopies, Logger: s.log}
-	c.Engine.WatchBytes = 16 << 20 // a launch of 5,000 instances, so that a host that falls behind need not list all rows again
-	c.Engine.CacheBytes, c.Engine.OpenFiles = s.cfg.CacheSize, s.limits.StoreFiles
-	if s.storeFiles, err = datadir.OpenStore(ctx, s.dir, c); err != nil {
-		return err
-	}
-	s.store = s.storeFiles.KV
-	s.onClose("store", s.storeFiles.Close)
-	return nil
-}
-
-func (s *Server) openDevices(ctx context.Context) (err error) {
-	c := datadir.DevicesConfig{
-		Store: s.store, Replicas: s.cfg.Replicas, Zone: s.cfg.MemberZone, Joined: s.node.Joined(),
-		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log,
-	}
-	if !s.node.ComputeOnly() {
-		c.DataDirs = s.cfg.Data
-	}
-	if s.devices, err = datadir.OpenDevices(ctx, s.dir, c); err != nil {
-		return err
-	}
-	s.onClose("devices", s.devices.Close)
-	s.node.ServeDevices(s.devices.Manager.Pool())
-	return s.devices.ApplyConfig(ctx)
-}
-
-func (s *Server) openKeys(ctx context.Context) (err error) {
-	s.keys, err = kms.Open(ctx, kms.Config{Store: s.store, Sealer: s.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms"), Controllers: &s.controllers})
-	if err != nil {
-		return err
-	}
-	s.onClose("keys", s.keys.Close)
-	return nil
-}
-
-func (s *Server) openTargets(context.Context) error {
-	_, root := s.iam.Root()
-	s.targets = delivery.NewTargets(s.store, s.sealer, root.Principal.AccountID)
-	s.publisher, s.replicas = delivery.NewPublisher(s.targets), delivery.NewReplicator(s.targets)
-	s.onClose("targets", func() error {
-		s.publisher.Close()
-		s.replicas.Close()
-		return nil
-	})
-	return nil
-}
-
-func (s *Server) openIAM(ctx context.Context) error {
-	var err error
-	s.iam, err = iam.Open(ctx, iam.Config{
-		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
-		ProviderAddresses: prefixes(s.cfg.OIDCAddresses),
-		Root: iam.RootOptions{
-			AccessKeyID: s.cfg.RootAccessKeyID, Secret: iam.NewSecret(s.cfg.RootSecretAccessKey), AccountID: s.cfg.RootAccountID,
-		},
-	})
-	if err != nil {
-		return err
-	}
-	s.onClose("identities", func() error { s.iam.Close(); return nil })
-	return s.iam.WriteCredentialsFile(s.dir.Credentials())
-}
-
-func (s *Server) openObjects(ctx context.Context) (err error) {
-	ownership, _ := object.ParseOwnership(s.cfg.DefaultOwnership) // validated
-	s.objects, err = object.Open(ctx, object.Config{
-		Store: s.store, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
-		InlineLimit: cmp.Or(int(s.cfg.InlineLimit), -1),
-		Publisher:   s.publisher, Replicator: s.replicas, Workers: true, LifecycleDay: s.cfg.LifecycleDay,
-		MaxUploads: s.limits.Uploads, Node: s.dir.ID(),
-		MinimumTransition: s.cfg.DefaultTransition,
-		Ownership:         ownership, BlockPublic: s.cfg.BlockPublicAccess,
-		Keys: s.keys, DefaultEncryption: s.defaultEncryption(), Dialect: s.dialect(),
-		Logger: s.log.With("part", "object"), Controllers: &s.controllers,
-	})
-	if err != nil {
-		return err
-	}
-	s.onClose("objects", s.objects.Close)
-	return nil
-}
-
-// dialect returns the setting in the form that the packages for S3 use.
-func (s *Server) dialect() compat.Dialect {
-	d, _ := compat.Parse(s.cfg.S3Dialect) // validated
-	return d
-}
-
-// defaultEncryption returns the setting in the form that package object uses.
-func (s *Server) defaultEncryption() object.EncryptionMethod {
-	if s.cfg.DefaultEncryption == config.EncryptionS3 {
-		return object.EncryptS3
-	}
-	return object.EncryptNone
-}
-
-func (s *Server) openRepair(context.Context) (err error) {
-	c := repair.DefaultConfig()
-	c.OrphanGrace = s.cfg.OrphanGrace
-	c.Logger = s.log.With("part", "repair")
-	var owners repair.Liveness = s.objects.Collector
-	if s.dir.KeepOrphans() {
-		owners = nil // without owners no blob is removed: the records that refer to them may be lost
-	}
-	if s.repairer, err = repair.New(c, s.devices.Manager.Pool(), s.objects.Collector, owners); err != nil {
-		return err
-	}
-	s.devices.Manager.Attach(s.repairer)
-	s.repairer.Start()
-	s.onClose("repair", func() error { s.repairer.Stop(); return nil })
 	return nil
 }
 
@@ -316,7 +175,7 @@ func (s *Server) Info() datadir.Server { return s.info }
 // Credentials returns the name of the file with the root's keys.
 func (s *Server) Credentials() string { return s.dir.Credentials() }
 
-// Run answers requests until ctx is done. Then it accepts no new connections and waits for running requests until the
+// Run serves requests until ctx is done. Then it accepts no new connections and waits for running requests until the
 // shutdown timeout, or until force is closed. It closes all parts before it returns.
 func (s *Server) Run(ctx context.Context, force <-chan struct{}) error {
 	failed := make(chan error, 1)
@@ -409,5 +268,5 @@ func (s *Server) close() error {
 // pid returns the process id, which server.json contains for operators.
 func pid() int { return os.Getpid() }
 
-// Data returns the first data folder.
+// Data returns the first data directory.
 func (s *Server) Data() string { return s.dir.Path() }

@@ -250,7 +250,7 @@ func TestDrainLetsAnUploadFinish(t *testing.T) {
 	}
 }
 
-// TestReadyIsAnnounced: who was told that the server is ready finds it in its data folder.
+// TestReadyIsAnnounced: who was told that the server is ready finds it in its data directory.
 func TestReadyIsAnnounced(t *testing.T) {
 	dir := t.TempDir()
 	s, err := server.Open(context.Background(), settings(dir), slog.New(slog.DiscardHandler))
@@ -300,9 +300,9 @@ func TestKeyIsLookedUpBeforeTheBody(t *testing.T) {
 			"Authorization: AWS4-HMAC-SHA256 Credential=AKIDOFNOBODY00000001/%s/us-east-1/%s/aws4_request, SignedHeaders=host;x-amz-date, Signature=%s\r\n\r\n%s",
 			now.Format("20060102T150405Z"), now.Format("20060102"), service, strings.Repeat("0", 64), strings.Repeat("x", 10_000))
 		_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
-		answer, err := io.ReadAll(c)
-		if !strings.Contains(string(answer), want) {
-			t.Errorf("%s answers %v %s", service, err, answer)
+		response, err := io.ReadAll(c)
+		if !strings.Contains(string(response), want) {
+			t.Errorf("%s answers %v %s", service, err, response)
 		}
 		_ = c.Close()
 	}
@@ -377,8 +377,8 @@ func TestFailedOpenLeavesNothingOpen(t *testing.T) {
 		"listener taken":       func(c *config.Config) { c.Listen = taken.Addr().String() },
 		"admin listener taken": func(c *config.Config) { c.AdminListen = taken.Addr().String() },
 		"no certificate":       func(c *config.Config) { c.TLSCert, c.TLSKey = "/absent", "/absent" },
-		"impossible folder":    func(c *config.Config) { c.Data = append(c.Data, "/proc/nowhere") },
-		"impossible machines":  func(c *config.Config) { c.Hypervisor, c.InstanceFolder = "test", "/proc/nowhere" },
+		"impossible directory": func(c *config.Config) { c.Data = append(c.Data, "/proc/nowhere") },
+		"impossible machines":  func(c *config.Config) { c.Hypervisor, c.InstanceDir = "test", "/proc/nowhere" },
 	} {
 		c := settings(dir)
 		change(&c)
@@ -388,7 +388,7 @@ func TestFailedOpenLeavesNothingOpen(t *testing.T) {
 			t.Errorf("%s: opened", name)
 		}
 	}
-	// Each failure gave back the folder, the ports and the devices.
+	// Each failure gave back the directory, the ports and the devices.
 	r := start(t, settings(dir))
 	r.stop()
 	if err := r.wait(t); err != nil {
@@ -432,7 +432,7 @@ func canceled() context.Context {
 	return ctx
 }
 
-func TestStoreFolderInUse(t *testing.T) {
+func TestSecondServerOnADirectoryIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	r := start(t, settings(dir))
 	if _, err := server.Open(context.Background(), settings(dir), slog.New(slog.DiscardHandler)); !errors.Is(err, datadir.ErrInUse) {

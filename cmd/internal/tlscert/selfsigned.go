@@ -28,7 +28,7 @@ const (
 	renewBefore = 30 * 24 * time.Hour
 )
 
-// CAFile returns the file with the certificate that clients must trust. dir is the folder of SelfSigned.
+// CAFile returns the file with the certificate that clients must trust. dir is the directory of SelfSigned.
 func CAFile(dir string) string { return filepath.Join(dir, "ca.pem") }
 
 // SelfSigned returns a source with a certificate for names (host names, *.wildcards and addresses). It keeps its

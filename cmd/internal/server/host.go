@@ -19,40 +19,39 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/imds"
 )
 
-// machinesFolder returns the folder for the disks of instances.
-func (s *Server) machinesFolder() string {
-	if s.cfg.InstanceFolder != "" {
-		return s.cfg.InstanceFolder
+// instanceDir returns the directory for the disks of instances.
+func (s *Server) instanceDir() string {
+	if s.cfg.InstanceDir != "" {
+		return s.cfg.InstanceDir
 	}
-	return s.dir.Machines()
+	return s.dir.Instances()
 }
 
-// RunsMachines reports whether instances can have guests.
-func (s *Server) RunsMachines() bool { return s.cfg.Hypervisor == "libvirt" }
+// RunsVMs reports whether instances can have guests.
+func (s *Server) RunsVMs() bool { return s.cfg.Hypervisor == "libvirt" }
 
-// Machines returns a description of the hypervisor for the operator.
-func (s *Server) Machines() string {
+// Hypervisor returns a description of the hypervisor for the operator.
+func (s *Server) Hypervisor() string {
 	switch s.cfg.Hypervisor {
 	case "libvirt":
-		return "libvirt, in " + s.machinesFolder()
+		return "libvirt, in " + s.instanceDir()
 	case "test":
 		return "in memory: instances without guests"
 	}
 	return "off   (--hypervisor libvirt, as root, runs instances)"
 }
 
-// scratchFolder returns the folder for images while they are imported. Files that a crash has left there are removed when
+// scratchDir returns the directory for images while they are imported. Files that a crash has left there are removed when
 // the instances are opened.
-func (s *Server) scratchFolder() string { return filepath.Join(s.dir.Path(), "scratch") }
+func (s *Server) scratchDir() string { return filepath.Join(s.dir.Path(), "scratch") }
 
-// openMachines starts to open the agent in the background.
-func (s *Server) openMachines(ctx context.Context) error {
+// startHost starts to open the agent in the background.
+func (s *Server) startHost(ctx context.Context) error {
 	if s.cfg.Hypervisor == "off" {
 		return nil
 	}
-	folder := s.machinesFolder()
-	if err := os.MkdirAll(folder, 0o711); err != nil {
-		return fmt.Errorf("folder of instances: %w", err)
+	if err := os.MkdirAll(s.instanceDir(), 0o711); err != nil {
+		return fmt.Errorf("directory of instances: %w", err)
 	}
 	s.host.Start(ctx, s.openAgent, s.log)
 	s.onClose("agent", s.host.Close)
@@ -62,7 +61,7 @@ func (s *Server) openMachines(ctx context.Context) error {
 // openHypervisor returns the driver that the settings name.
 func (s *Server) openHypervisor(ctx context.Context) (hypervisor.Driver, error) {
 	if s.cfg.Hypervisor == "test" {
-		simulated, err := memory.OpenHost(filepath.Join(s.machinesFolder(), "simulated"))
+		simulated, err := memory.OpenHost(filepath.Join(s.instanceDir(), "simulated"))
 		if err != nil {
 			return nil, err
 		}
@@ -84,7 +83,7 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 		}
 	}()
 	c := agent.Config{
-		Host: s.dir.ID(), Zones: s.cfg.ZoneNames(), Region: s.cfg.Region, Dir: s.machinesFolder(), Store: s.store, Compute: s.compute,
+		Host: s.dir.ID(), Zones: s.cfg.ZoneNames(), Region: s.cfg.Region, Dir: s.instanceDir(), Store: s.store, Compute: s.compute,
 		Network: s.networks, Hypervisor: driver, Objects: s.images, Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor,
 		MemoryMiB: s.cfg.HostMemory >> 20, Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
 		Address: s.hostCalls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
@@ -121,7 +120,7 @@ func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet
 		}
 		var secret []byte
 		if s.cfg.EncryptOverlay {
-			secret = key // all members have the same
+			secret = key // all nodes have the same
 		}
 		return netfw.Open(ctx, netfw.Config{
 			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: tokenKey, Masquerade: !s.cfg.PublicRouted,
@@ -130,7 +129,7 @@ func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet
 	}
 }
 
-// hostServices returns the ports of this machine that guests may reach: the endpoint, websites, and those in the settings.
+// hostServices returns the ports of this host that guests may reach: the endpoint, websites, and those in the settings.
 func (s *Server) hostServices() []netfw.Service {
 	var all []netfw.Service
 	for _, l := range []net.Listener{s.listener, s.websiteListener} {

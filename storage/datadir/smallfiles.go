@@ -21,17 +21,17 @@ func checksumLine(data []byte) []byte {
 	return append(hex.AppendEncode(nil, sum[:]), '\n')
 }
 
-// writeKept writes a file and its copy. It writes the copy first, because readKept prefers that one.
-func writeKept(name string, data []byte, mode fs.FileMode) error {
+// writeWithCopy writes a file and its copy. It writes the copy first, because readWithCopy prefers that one.
+func writeWithCopy(name string, data []byte, mode fs.FileMode) error {
 	if err := WriteFile(copyName(name), append(checksumLine(data), data...), mode); err != nil {
 		return err
 	}
 	return WriteFile(name, data, mode)
 }
 
-// readKept returns the content of a file, or that of its copy if the copy is undamaged and differs. If mend is true, it
+// readWithCopy returns the content of a file, or that of its copy if the copy is undamaged and differs. If mend is true, it
 // also replaces the damaged file and keeps it under another name.
-func readKept(name string, mend bool) ([]byte, error) {
+func readWithCopy(name string, repair bool) ([]byte, error) {
 	data, err := os.ReadFile(name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
@@ -42,7 +42,7 @@ func readKept(name string, mend bool) ([]byte, error) {
 		return data, err // an older version wrote the file, or the copy itself is damaged
 	}
 	kept := text[line:]
-	if err == nil && bytes.Equal(data, kept) || !mend {
+	if err == nil && bytes.Equal(data, kept) || !repair {
 		return kept, nil
 	}
 	if err == nil {

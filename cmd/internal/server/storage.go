@@ -1,0 +1,118 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+
+	"github.com/aureole-cloud/aureole/cmd/internal/config"
+	"github.com/aureole-cloud/aureole/core/compat"
+	"github.com/aureole-cloud/aureole/core/delivery"
+	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/storage/datadir"
+	"github.com/aureole-cloud/aureole/storage/kv/local"
+	"github.com/aureole-cloud/aureole/storage/repair"
+)
+
+func (s *Server) openDir(context.Context) (err error) {
+	if s.dir, err = datadir.Open(datadir.Home(s.cfg.Data)); err != nil {
+		return err
+	}
+	s.onClose("data directory", s.dir.Close)
+	if _, err := os.Stat(s.dir.Store()); errors.Is(err, fs.ErrNotExist) && !s.dir.Started() && s.cfg.Join == "" {
+		s.log.Info("new server: the data directory was empty; if it should not be, stop and mount its disk", "data", s.cfg.Data[0])
+	}
+	return os.RemoveAll(s.dir.Snapshots()) // left by a killed process
+}
+
+func (s *Server) openStore(ctx context.Context) (err error) {
+	c := datadir.StoreConfig{Engine: local.Default(""), DataDirs: s.cfg.Data, Replicas: s.cfg.StoreReplicas, Logger: s.log}
+	c.Engine.WatchBytes = 16 << 20 // a launch of 5,000 instances, so that a host that falls behind need not list all rows again
+	c.Engine.CacheBytes, c.Engine.OpenFiles = s.cfg.CacheSize, s.limits.StoreFiles
+	if s.storeFiles, err = datadir.OpenStore(ctx, s.dir, c); err != nil {
+		return err
+	}
+	s.store = s.storeFiles.KV
+	s.onClose("store", s.storeFiles.Close)
+	return nil
+}
+
+func (s *Server) openDevices(ctx context.Context) (err error) {
+	c := datadir.DevicesConfig{
+		Store: s.store, Replicas: s.cfg.Replicas, Zone: s.cfg.NodeZone, Joined: s.node.Joined(),
+		OpenFiles: s.limits.DeviceFiles, Remote: s.node.RemoteDevice, Logger: s.log,
+	}
+	if !s.node.ComputeOnly() {
+		c.DataDirs = s.cfg.Data
+	}
+	if s.devices, err = datadir.OpenDevices(ctx, s.dir, c); err != nil {
+		return err
+	}
+	s.onClose("devices", s.devices.Close)
+	s.node.ServeDevices(s.devices.Manager.Pool())
+	return s.devices.ApplyConfig(ctx)
+}
+
+func (s *Server) openObjects(ctx context.Context) (err error) {
+	ownership, _ := object.ParseOwnership(s.cfg.DefaultOwnership) // validated
+	s.objects, err = object.Open(ctx, object.Config{
+		Store: s.store, Blobs: s.devices.Manager.Pool(), IAM: s.iam, Region: s.cfg.Region, Grace: s.cfg.DeleteGrace,
+		InlineLimit: cmp.Or(int(s.cfg.InlineLimit), -1),
+		Publisher:   s.publisher, Replicator: s.replicas, Workers: true, LifecycleDay: s.cfg.LifecycleDay,
+		MaxUploads: s.limits.Uploads, Node: s.dir.ID(),
+		MinimumTransition: s.cfg.DefaultTransition,
+		Ownership:         ownership, BlockPublic: s.cfg.BlockPublicAccess,
+		Keys: s.keys, DefaultEncryption: s.defaultEncryption(), Dialect: s.dialect(),
+		Logger: s.log.With("part", "object"), Controllers: &s.controllers,
+	})
+	if err != nil {
+		return err
+	}
+	s.onClose("objects", s.objects.Close)
+	return nil
+}
+
+// dialect returns the setting in the form that the packages for S3 use.
+func (s *Server) dialect() compat.Dialect {
+	d, _ := compat.Parse(s.cfg.S3Dialect) // validated
+	return d
+}
+
+// defaultEncryption returns the setting in the form that package object uses.
+func (s *Server) defaultEncryption() object.EncryptionMethod {
+	if s.cfg.DefaultEncryption == config.EncryptionS3 {
+		return object.EncryptS3
+	}
+	return object.EncryptNone
+}
+
+func (s *Server) openRepair(context.Context) (err error) {
+	c := repair.DefaultConfig()
+	c.OrphanGrace = s.cfg.OrphanGrace
+	c.Logger = s.log.With("part", "repair")
+	var owners repair.Liveness = s.objects.Collector
+	if s.dir.KeepOrphans() {
+		owners = nil // without owners no blob is removed: the records that refer to them may be lost
+	}
+	if s.repairer, err = repair.New(c, s.devices.Manager.Pool(), s.objects.Collector, owners); err != nil {
+		return err
+	}
+	s.devices.Manager.Attach(s.repairer)
+	s.repairer.Start()
+	s.onClose("repair", func() error { s.repairer.Stop(); return nil })
+	return nil
+}
+
+func (s *Server) openTargets(context.Context) error {
+	_, root := s.iam.Root()
+	s.targets = delivery.NewTargets(s.store, s.sealer, root.Principal.AccountID)
+	s.publisher, s.replicas = delivery.NewPublisher(s.targets), delivery.NewReplicator(s.targets)
+	s.onClose("targets", func() error {
+		s.publisher.Close()
+		s.replicas.Close()
+		return nil
+	})
+	return nil
+}

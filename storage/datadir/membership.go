@@ -1,0 +1,88 @@
+package datadir
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// nodeSchema is the schema of a node's directory. Versions that know no clusters refuse it: they would write to the store
+// without its log.
+const nodeSchema = 2
+
+// ErrInCluster means that a command does not work on the directory of a node.
+var ErrInCluster = errors.New("this server is a node of a cluster")
+
+// Membership is what a node needs before it can read the store.
+type Membership struct {
+	Address string            `json:"address"`         // where it listens for other nodes
+	Seeds   map[string]string `json:"seeds,omitempty"` // addresses of the nodes when it joined; none if it is the first
+
+	ComputeOnly bool `json:"computeOnly,omitempty"` // its directory has no replica of the store, and is no device
+}
+
+// Membership returns nil unless the server is a node of a cluster.
+func (d *Dir) Membership() *Membership { return d.manifest.Membership }
+
+// SetMembership records that the server is a node, or with nil that it is alone again.
+func (d *Dir) SetMembership(m *Membership) error {
+	d.manifest.Membership, d.manifest.Starts, d.manifest.Schema = m, 0, current().schema
+	if m != nil {
+		d.manifest.Schema = nodeSchema
+	}
+	return d.writeManifest()
+}
+
+// Log returns the directory of a node's replicated logs.
+func (d *Dir) Log() string { return filepath.Join(d.path, "store-log") }
+
+// Used reports whether a server has stored anything in the directory.
+func (d *Dir) Used() bool { return d.Started() || d.hasStore() }
+
+// sharedFiles are the files beside the node key that are the same on all nodes.
+func sharedFiles() []string { return []string{"tls/ca.pem", "tls/ca.key", "instance-identity.pem"} }
+
+// SharedFiles returns the files that a new node gets.
+func (d *Dir) SharedFiles() (map[string][]byte, error) {
+	files := make(map[string][]byte)
+	for _, name := range sharedFiles() {
+		data, err := os.ReadFile(filepath.Join(d.path, name))
+		if err == nil {
+			files[name] = data
+		} else if !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	return files, nil
+}
+
+// Join gives a directory that was not used the secrets of a cluster, and makes it that of a node.
+func (d *Dir) Join(m *Membership, nodeKey []byte, files map[string][]byte) error {
+	if d.Used() {
+		return fmt.Errorf("%s: %w", d.path, fs.ErrExist)
+	}
+	for _, name := range sharedFiles() {
+		if path := filepath.Join(d.path, name); files[name] != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), WriteFile(path, files[name], 0o600)); err != nil {
+				return err
+			}
+		}
+	}
+	if err := writeWithCopy(filepath.Join(d.path, "node.key"), []byte(hex.EncodeToString(nodeKey)+"\n"), 0o600); err != nil {
+		return err
+	}
+	return d.SetMembership(m)
+}
+
+// ReadNodeKey returns the key of a directory that may be in use.
+func ReadNodeKey(path string) ([]byte, error) {
+	text, err := readWithCopy(filepath.Join(path, "node.key"), false)
+	if err != nil {
+		return nil, err
+	}
+	return hex.DecodeString(strings.TrimSpace(string(text)))
+}
