@@ -303,7 +303,7 @@ func s3client(dir, ak, sk string) (*s3.Client, error) {
 	}
 	return s3.New(s3.Options{
 		Region: info.Region, BaseEndpoint: aws.String(info.Endpoint), UsePathStyle: true,
-		Credentials: credentials.NewStaticCredentialsProvider(ak, sk, ""), HTTPClient: &http.Client{Transport: transport},
-		RetryMaxAttempts: 1,
+		Credentials: credentials.NewStaticCredentialsProvider(ak, sk, ""),
+		HTTPClient:  &http.Client{Transport: transport}, RetryMaxAttempts: 1,
 	}), nil
 }

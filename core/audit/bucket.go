@@ -20,8 +20,8 @@ type Objects interface {
 	Put(context.Context, iam.Principal, *object.PutInput) (*object.PutResult, error)
 }
 
-// ToBucket returns a Put that stores records at a location, which is BUCKET or BUCKET/PREFIX. The bucket must belong to the
-// account of root. Otherwise anybody could take its name and read the calls of all accounts.
+// ToBucket returns a Put that stores records at a location, which is BUCKET or BUCKET/PREFIX. The bucket must belong to
+// the account of root. Otherwise anybody could take its name and read the calls of all accounts.
 func ToBucket(buckets Buckets, objects Objects, root iam.Principal, location string) Put {
 	return func(ctx context.Context, key string, body []byte) error {
 		bucket, key, _ := strings.Cut(strings.TrimSuffix(location, "/")+"/"+key, "/")

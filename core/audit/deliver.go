@@ -17,8 +17,9 @@ import (
 // Put stores an object.
 type Put func(ctx context.Context, key string, body []byte) error
 
-// Deliver passes the records that have not been delivered yet to put, as objects with CloudTrail's keys and content. After an
-// error or a crash it begins again at the same record, and so with the same keys. Only one call may run at a time.
+// Deliver passes the records that have not been delivered yet to put, as objects with CloudTrail's keys and content.
+// After an error or a crash it begins again at the same record, and so with the same keys. Only one call may run at a
+// time.
 func (l *Log) Deliver(ctx context.Context, put Put) error {
 	l.mu.Lock()
 	accounts := slices.Sorted(maps.Keys(l.accounts))
@@ -72,14 +73,16 @@ func deliver(ctx context.Context, lines []byte, put Put) error {
 		}
 		prefix := "AWSLogs/" + r.Account + "/CloudTrail/" + r.Region + r.Time.Format("/2006/01/02/")
 		if names[prefix] == "" {
-			names[prefix] = fmt.Sprintf("%s_CloudTrail_%s_%sZ_%.16s.json.gz", r.Account, r.Region, r.Time.Format("20060102T1504"), strings.ReplaceAll(r.ID, "-", ""))
+			names[prefix] = fmt.Sprintf("%s_CloudTrail_%s_%sZ_%.16s.json.gz", r.Account, r.Region,
+				r.Time.Format("20060102T1504"), strings.ReplaceAll(r.ID, "-", ""))
 		}
 		records[prefix] = append(records[prefix], line)
 	}
 	for prefix, name := range names {
 		var body bytes.Buffer
 		w := gzip.NewWriter(&body)
-		if err := errors.Join(json.NewEncoder(w).Encode(map[string]any{"Records": records[prefix]}), w.Close()); err != nil {
+		if err := errors.Join(json.NewEncoder(w).Encode(map[string]any{"Records": records[prefix]}),
+			w.Close()); err != nil {
 			return err
 		}
 		if err := put(ctx, prefix+name, body.Bytes()); err != nil {

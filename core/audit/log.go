@@ -55,7 +55,10 @@ type Position struct{ File, Offset int64 }
 
 // Open opens a log of about size bytes. The directory is made with the first record.
 func Open(dir string, size int64) (*Log, error) {
-	l := &Log{dir: dir, size: size, accounts: map[string]*accountFiles{}, open: map[string]*os.File{}, dirty: map[string]bool{}}
+	l := &Log{
+		dir: dir, size: size, accounts: map[string]*accountFiles{}, open: map[string]*os.File{},
+		dirty: map[string]bool{},
+	}
 	if err := l.load(""); err != nil {
 		return nil, fmt.Errorf("audit: %w", err)
 	}
@@ -121,7 +124,8 @@ func (l *Log) write(account string, pieces [][]byte) error {
 	if !d.growing || d.files[len(d.files)-1].Offset >= min(maxFile, max(d.used, l.size/int64(len(l.accounts)))/8) {
 		l.number = max(l.number+1, time.Now().UnixMilli())
 		dir := filepath.Join(l.dir, account)
-		d.files = append(d.files, file{filepath.Join(dir, fmt.Sprintf("%013d.jsonl", l.number)), Position{File: l.number}})
+		d.files = append(d.files, file{filepath.Join(dir, fmt.Sprintf("%013d.jsonl", l.number)),
+			Position{File: l.number}})
 		d.growing, l.dirty[dir], l.dirty[l.dir] = true, true, true
 	}
 	last := &d.files[len(d.files)-1]
@@ -147,7 +151,9 @@ func (l *Log) write(account string, pieces [][]byte) error {
 // trim removes the oldest files of the accounts that have the most, until the log fits its size.
 func (l *Log) trim() error {
 	for l.used > l.size {
-		d := slices.MaxFunc(slices.Collect(maps.Values(l.accounts)), func(a, b *accountFiles) int { return cmp.Compare(a.used, b.used) })
+		d := slices.MaxFunc(slices.Collect(maps.Values(l.accounts)), func(a, b *accountFiles) int {
+			return cmp.Compare(a.used, b.used)
+		})
 		oldest := d.files[0]
 		if err := os.Remove(oldest.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -246,7 +252,8 @@ func (l *Log) Backward(account string, before Position, yield func(r *Record, te
 			start := bytes.LastIndexByte(data[:len(data)-1], '\n') + 1
 			if line := bytes.TrimSpace(data[start:]); bytes.Contains(line, mark) {
 				var r Record
-				if json.Unmarshal(line, &r) == nil && r.Account == account && !yield(&r, line, Position{end.File, int64(len(data))}) {
+				if json.Unmarshal(line, &r) == nil && r.Account == account &&
+					!yield(&r, line, Position{end.File, int64(len(data))}) {
 					return nil
 				}
 			}

@@ -97,9 +97,13 @@ func TestBusyAccountPushesOutOnlyItsOwnRecords(t *testing.T) {
 		}
 		left := make([]int, 1+quiet)
 		for i := range left {
-			must(t, l.Backward(strconv.Itoa(i), audit.Position{}, func(*audit.Record, []byte, audit.Position) bool { left[i]++; return true }))
+			must(t, l.Backward(strconv.Itoa(i), audit.Position{}, func(*audit.Record, []byte, audit.Position) bool {
+				left[i]++
+				return true
+			}))
 		}
-		if left[0] < 50 || left[0] > many/2 || left[1] != 2*run+1 || slices.Min(left[2:]) != 2*run || slices.Max(left[2:]) != 2*run {
+		if left[0] < 50 || left[0] > many/2 || left[1] != 2*run+1 || slices.Min(left[2:]) != 2*run ||
+			slices.Max(left[2:]) != 2*run {
 			t.Errorf("run %d: records by account: %v", run, left)
 		}
 		must(t, l.Close())

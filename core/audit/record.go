@@ -1,5 +1,5 @@
-// Package audit keeps a record of each call of an API, in CloudTrail's format, in rotating files. It finds records there and
-// hands them on for a bucket.
+// Package audit keeps a record of each call of an API, in CloudTrail's format, in rotating files. It finds records
+// there and hands them on for a bucket.
 //
 // Guarantees: a record that was appended survives the end of the process. It survives a power cut once [Log.Sync] has
 // returned. The files stay within their size, by losing the oldest records of the account that has the most.
@@ -39,7 +39,8 @@ type Record struct {
 	Category     string     `json:"eventCategory"`      // Management or Data
 }
 
-// Compact is a response in valid JSON without line breaks. Unlike a json.RawMessage it is not read again when it is written.
+// Compact is a response in valid JSON without line breaks. Unlike a json.RawMessage it is not read again when it is
+// written.
 type Compact []byte
 
 // marshal returns the line of a record in pieces, so that a large response is not copied.

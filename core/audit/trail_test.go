@@ -62,7 +62,8 @@ func TestTrailDeliversOnlyToABucketOfTheRoot(t *testing.T) {
 		if len(b.keys) != 1 || !strings.HasPrefix(b.keys[0], "logs prefix/AWSLogs/3/") {
 			t.Errorf("the root's bucket got %q, want one object below the prefix", b.keys)
 		}
-		if text := log.String(); !strings.Contains(text, "does not belong to the root") || !strings.Contains(text, "disk full") {
+		if text := log.String(); !strings.Contains(text, "does not belong to the root") ||
+			!strings.Contains(text, "disk full") {
 			t.Errorf("the log does not name both the refused delivery and the lost records:\n%s", text)
 		}
 	})

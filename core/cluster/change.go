@@ -31,7 +31,9 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	if c.Verb == "join" && c.Plan {
 		return s.planJoin(ctx, c)
 	}
-	to, ok := map[string]membership.State{"drain": membership.Draining, "remove": membership.Removed, "promote": membership.Active}[c.Verb]
+	to, ok := map[string]membership.State{
+		"drain": membership.Draining, "remove": membership.Removed, "promote": membership.Active,
+	}[c.Verb]
 	if !ok {
 		return p, errs.New(errs.Invalid, "", "%q is not a change of a node; use drain, remove or promote", c.Verb)
 	}
@@ -87,7 +89,8 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 		return refuse("responds; drain it, or stop it before you use --force")
 	case c.Force: // a removed node is refused, so a shard that needs its vote would never have a leader again
 		if err := s.node.Peer().Check(ctx); err != nil {
-			return refuse(fmt.Sprintf("may be needed for a majority; start the other nodes that are unreachable first: %v", err))
+			return refuse(fmt.Sprintf("may be needed for a majority; "+
+				"start the other nodes that are unreachable first: %v", err))
 		}
 		return nil
 	case !up:
@@ -99,7 +102,8 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 		return err
 	}
 	if instances, volumes, err := s.hostLoad(ctx, m.ID); err != nil || instances+volumes > 0 {
-		return cmp.Or(err, refuse(fmt.Sprintf("still has %d instances and %d volumes; see aureole cluster status", instances, volumes)))
+		return cmp.Or(err, refuse(fmt.Sprintf("still has %d instances and %d volumes; see aureole cluster status",
+			instances, volumes)))
 	}
 	for _, shard := range s.store.Engine().Status() {
 		if slices.Contains(shard.Voters, m.ID) {
@@ -126,20 +130,31 @@ func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 		before.Nodes = []membership.NodeInfo{{ID: s.node.ID(), Zone: s.node.cfg.Zone, State: membership.Active}}
 	}
 	if len(before.Storing()) >= membership.MaxStoringNodes {
-		return p, errs.New(errs.Conflict, "", "a cluster has at most %d nodes that store data", membership.MaxStoringNodes)
+		return p, errs.New(errs.Conflict, "", "a cluster has at most %d nodes that store data",
+			membership.MaxStoringNodes)
 	}
 	const id = "new"
-	after := membership.Roster{Nodes: append(slices.Clone(before.Nodes), membership.NodeInfo{ID: id, Zone: cmp.Or(c.Zone, id), State: membership.Active})}
-	largest := slices.MaxFunc(s.ring.Ring().All(), func(a, b ring.Device) int { return cmp.Compare(a.Weight, b.Weight) })
+	after := membership.Roster{
+		Nodes: append(slices.Clone(before.Nodes), membership.NodeInfo{
+			ID: id, Zone: cmp.Or(c.Zone, id), State: membership.Active,
+		}),
+	}
+	largest := slices.MaxFunc(s.ring.Ring().All(), func(a, b ring.Device) int {
+		return cmp.Compare(a.Weight, b.Weight)
+	})
 	p, err = s.planChange(ctx, before, &after, func(b *ring.Builder) error {
-		_, err := b.Add(ring.Device{Node: id, Zone: c.Zone, Name: id, Hint: id, Weight: cmp.Or(c.Weight, largest.Weight)})
+		_, err := b.Add(ring.Device{
+			Node: id, Zone: c.Zone, Name: id, Hint: id, Weight: cmp.Or(c.Weight, largest.Weight),
+		})
 		return errors.Join(err, b.SetOverload(datadir.ClusterOverload))
 	})
 	p.Bytes += int64(s.store.Store.Usage().DiskBytes)
 	return p, err
 }
 
-func (s *Service) planChange(ctx context.Context, before, after *membership.Roster, change func(*ring.Builder) error) (p Plan, err error) {
+func (s *Service) planChange(
+	ctx context.Context, before, after *membership.Roster, change func(*ring.Builder) error,
+) (p Plan, err error) {
 	if p.Voters = len(after.Voters(kv.Control)); p.Voters == 0 {
 		return p, errs.New(errs.Conflict, "", "no active node would be left")
 	}
@@ -155,7 +170,8 @@ func (s *Service) planChange(ctx context.Context, before, after *membership.Rost
 		return p, RingError(err)
 	}
 	if p.Replicas, p.Moves = next.Width(), len(plan.Moves)+plan.Pending; next.Width() < next.Quorum() {
-		return p, errs.New(errs.Conflict, "", "a write needs %d devices, and %d would take data; add a node or a device first", next.Quorum(), next.Width())
+		return p, errs.New(errs.Conflict, "",
+			"a write needs %d devices, and %d would take data; add a node or a device first", next.Quorum(), next.Width())
 	}
 	for _, u := range s.ring.Pool().Usage() {
 		p.Bytes += int64(float64(u.Blob.Live) * float64(p.Moves) / float64(now.Partitions()*now.Width()))

@@ -20,7 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// hosts stands for the compute service and the blob leases of a whole cluster. It records the calls that change something.
+// hosts stands for the compute service and the blob leases of a whole cluster. It records the calls that change
+// something.
 type hosts struct {
 	mu    sync.Mutex
 	calls map[string]bool
@@ -87,13 +88,16 @@ func start(t *testing.T, name, token string, computeOnly bool, h *hosts) *server
 	onCleanup(dir.Close)
 	node := testutil.MustGet(cluster.Join(ctx, cluster.NodeConfig{
 		Dir: dir, DataDirs: paths, Token: token, ComputeOnly: computeOnly, Address: "127.0.0.1:0", Name: name,
-		Region: "r", Host: true, ElectionTimeout: time.Second, Logger: log, CreateSharedFiles: func() error { return nil },
+		Region: "r", Host: true, ElectionTimeout: time.Second, Logger: log,
+		CreateSharedFiles: func() error { return nil },
 	}))(t)
 	onCleanup(node.CloseListener)
 	testutil.MustGet(dir.NodeKey())(t)
 	engine := local.Default("")
 	engine.Shards = 2
-	store := testutil.MustGet(datadir.OpenStore(ctx, dir, datadir.StoreConfig{Engine: engine, DataDirs: paths, Logger: log}))(t)
+	store := testutil.MustGet(datadir.OpenStore(ctx, dir, datadir.StoreConfig{
+		Engine: engine, DataDirs: paths, Logger: log,
+	}))(t)
 	onCleanup(store.Close)
 	onCleanup(node.Disconnect)
 	testutil.Must(t, node.Resume(ctx, store))
@@ -133,7 +137,8 @@ func TestSingleServerPlansAJoinAndRefusesChanges(t *testing.T) {
 	if err != nil || p.Replicas != 2 || p.Moves == 0 {
 		t.Errorf("the plan of a join is %+v, %v; want 2 replicas and moves", p, err)
 	}
-	if _, err := s.ChangeNode(t.Context(), cluster.Change{Verb: "drain", Node: "a"}); errs.KindOf(err) != errs.Conflict {
+	if _, err := s.ChangeNode(t.Context(),
+		cluster.Change{Verb: "drain", Node: "a"}); errs.KindOf(err) != errs.Conflict {
 		t.Errorf("draining a single server returned %v, want a conflict", err)
 	}
 	if s.node.Peer() != nil {
@@ -149,7 +154,8 @@ func TestCommandsAndCallsReachTheRightNode(t *testing.T) {
 	t.Run("a compute-only node forwards the status", func(t *testing.T) {
 		testutil.EventuallySucceeds(t, "both nodes are in the status", func() error {
 			status, err := c.Status(ctx)
-			if err != nil || len(status.Nodes) != 2 || !status.Nodes[0].Coordinator || status.Nodes[1].Version != "version of c" {
+			if err != nil || len(status.Nodes) != 2 || !status.Nodes[0].Coordinator ||
+				status.Nodes[1].Version != "version of c" {
 				return fmt.Errorf("status %+v, error %v", status, err)
 			}
 			return nil
@@ -188,7 +194,9 @@ func TestCommandsAndCallsReachTheRightNode(t *testing.T) {
 				return nil
 			}))
 			for _, call := range step.calls {
-				testutil.Eventually(t, "the coordinator calls "+call, func() bool { return h.called(call + c.node.ID()) })
+				testutil.Eventually(t, "the coordinator calls "+call, func() bool {
+					return h.called(call + c.node.ID())
+				})
 			}
 		}
 	})

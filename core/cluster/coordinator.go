@@ -69,7 +69,8 @@ func (s *Service) applyRoster(ctx context.Context) error {
 		return err
 	}
 	for _, m := range r.Nodes {
-		if change := s.ringChange(m.ID, m.State); change != nil && (m.State == membership.Draining || m.State == membership.Removed) {
+		if change := s.ringChange(m.ID, m.State); change != nil &&
+			(m.State == membership.Draining || m.State == membership.Removed) {
 			_, cerr := s.ring.Change(ctx, change)
 			err = errors.Join(err, cerr)
 		}
@@ -82,8 +83,8 @@ func (s *Service) applyRoster(ctx context.Context) error {
 	return err
 }
 
-// replicaMonitor starts a pass of the replicator when replicas of blobs may be missing: after a node has restarted, appeared
-// or become unreachable, and after a node has failed to repair a replica.
+// replicaMonitor starts a pass of the replicator when replicas of blobs may be missing: after a node has restarted,
+// appeared or become unreachable, and after a node has failed to repair a replica.
 type replicaMonitor struct {
 	self    string
 	reports func(context.Context, []membership.NodeInfo) map[string]report
@@ -95,7 +96,8 @@ type replicaMonitor struct {
 	woken       time.Time         // when that pass was started
 }
 
-// poll asks the nodes for their reports once. It reports whether the counts of the replicator's last pass are still valid.
+// poll asks the nodes for their reports once. It reports whether the counts of the replicator's last pass are still
+// valid.
 func (m *replicaMonitor) poll(ctx context.Context, roster *membership.Roster) (current bool) {
 	now := m.reports(ctx, roster.Storing())
 	allReported := len(now) == len(roster.Storing())

@@ -32,7 +32,8 @@ func TestMonitorStartsAPassWhenReplicasMayBeMissing(t *testing.T) {
 			{"the first poll", func() {}, 1, false},
 			{"no change", func() {}, 1, true},
 			{"a restart", func() { reports["b"] = report{Started: 2} }, 2, false},
-			{"a failed repair just after a pass", func() { reports["b"] = report{Started: 2, RepairErrors: 1} }, 2, false},
+			{"a failed repair just after a pass", func() { reports["b"] = report{Started: 2, RepairErrors: 1} }, 2,
+				false},
 			{"the pause between passes", func() { time.Sleep(2 * repairPause) }, 3, true},
 			{"the loss of a node", func() { delete(reports, "b") }, 4, false},
 			{"a failed repair while a node is unreachable", func() {
@@ -42,7 +43,8 @@ func TestMonitorStartsAPassWhenReplicasMayBeMissing(t *testing.T) {
 		} {
 			step.change()
 			if current := m.poll(t.Context(), roster); passes != step.passes || current != step.current {
-				t.Fatalf("after %s: %d passes, counts current: %t; want %d, %t", step.event, passes, current, step.passes, step.current)
+				t.Fatalf("after %s: %d passes, counts current: %t; want %d, %t", step.event, passes, current,
+					step.passes, step.current)
 			}
 		}
 	})

@@ -18,8 +18,8 @@
 //
 // # Dependencies
 //
-// The package needs the data directory, the store, the ring, and the records of hosts. It knows no protocol of AWS and no
-// hypervisor.
+// The package needs the data directory, the store, the ring, and the records of hosts. It knows no protocol of AWS and
+// no hypervisor.
 package cluster
 
 import "github.com/aureole-cloud/aureole/storage/peer"

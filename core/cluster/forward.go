@@ -47,7 +47,8 @@ func (s *Service) serveCommand(ctx context.Context, _ *peer.Conn, request []byte
 	return json.Marshal(r)
 }
 
-// forward passes a command to the first node that takes it. For the status that is the first one with a majority, if any has.
+// forward passes a command to the first node that takes it. For the status that is the first one with a majority, if
+// any has.
 func (s *Service) forward(ctx context.Context, c command) (r commandResult, err error) {
 	request, err := json.Marshal(c)
 	if err != nil {
@@ -59,11 +60,13 @@ func (s *Service) forward(ctx context.Context, c command) (r commandResult, err 
 			continue // a node does not remove itself
 		}
 		text, err := n.Call(ctx, m.ID, methodCommand, request)
-		if _, refused := errors.AsType[peer.RemoteError](err); err != nil && (refused || c.Change == nil || errors.Is(err, peer.ErrUnreachable)) {
+		if _, refused := errors.AsType[peer.RemoteError](err); err != nil &&
+			(refused || c.Change == nil || errors.Is(err, peer.ErrUnreachable)) {
 			continue
 		}
 		if r = (commandResult{}); err != nil || json.Unmarshal(text, &r) != nil {
-			return r, errs.New(errs.Unavailable, "", "node %s has not responded; see aureole cluster status for whether the change was made", m.Name)
+			return r, errs.New(errs.Unavailable, "",
+				"node %s has not responded; see aureole cluster status for whether the change was made", m.Name)
 		}
 		if r.Error != "" {
 			return r, errs.New(r.Kind, "", "%s", r.Error)
@@ -75,5 +78,6 @@ func (s *Service) forward(ctx context.Context, c command) (r commandResult, err 
 	if r.Status.Problem != "" {
 		return r, nil
 	}
-	return r, errs.New(errs.Unavailable, "", "this node is compute-only, and no node that can carry out the command responds to it")
+	return r, errs.New(errs.Unavailable, "",
+		"this node is compute-only, and no node that can carry out the command responds to it")
 }

@@ -85,7 +85,8 @@ func (h HostCalls) Console(ctx context.Context, hostID, instance string, limit i
 		}
 		return h.Local.Console(ctx, instance, limit)
 	}
-	text, err := h.Node.Peer().Call(ctx, hostID, methodConsole, peer.Message{}.Bytes([]byte(instance)).Uint(uint64(limit)))
+	text, err := h.Node.Peer().Call(ctx, hostID, methodConsole,
+		peer.Message{}.Bytes([]byte(instance)).Uint(uint64(limit)))
 	if err != nil {
 		const message = "The console cannot be read from the host of the instance."
 		return c, &errs.E{Kind: errs.Unavailable, Reason: records.Unavailable, Msg: message, Err: err}

@@ -48,9 +48,10 @@ func (s *Service) describeHost(ctx context.Context, name string, h *records.Host
 	instances, err := s.hosts.InstancesOn(ctx, h.ID)
 	volumes, verr := s.hosts.VolumesOn(ctx, h.ID)
 	shown := HostStatus{
-		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture, Hypervisor: h.Hypervisor,
-		State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining, VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB,
-		UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes), Instances: []HostInstance{},
+		ID: h.ID, Name: name, Address: h.Address, Zones: h.Zones, Architecture: h.Architecture,
+		Hypervisor: h.Hypervisor, State: h.State, Problem: h.Problem, Cordoned: h.Cordoned, Draining: h.Draining,
+		VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB, UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes),
+		Instances: []HostInstance{},
 	}
 	if h.State == records.HostUp { // it is not empty before it has removed the files of those that have left
 		left, lerr := s.hosts.ObsoleteVolumes(ctx, h.ID)

@@ -48,7 +48,8 @@ type NodeConfig struct {
 	CreateSharedFiles func() error
 }
 
-// Node is this server's membership in a cluster. A single server has a Node too, which stays idle until Invite is called.
+// Node is this server's membership in a cluster. A single server has a Node too, which stays idle until Invite is
+// called.
 //
 // The methods for the start are called in this order, because each needs a part that is opened after the previous one:
 // Join, Resume, OnConnect, Activate. The others are safe for concurrent use.
@@ -65,8 +66,8 @@ type Node struct {
 	onConnect []func(*membership.Node)
 }
 
-// Join listens for other nodes if the server is a node already. If the server has a token instead, Join asks the cluster to
-// admit it and writes the cluster's secrets to the data directory. The caller must call CloseListener.
+// Join listens for other nodes if the server is a node already. If the server has a token instead, Join asks the
+// cluster to admit it and writes the cluster's secrets to the data directory. The caller must call CloseListener.
 func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	n, m := &Node{cfg: cfg}, cfg.Dir.Membership()
 	if err := n.setRole(m); err != nil {
@@ -77,7 +78,9 @@ func Join(ctx context.Context, cfg NodeConfig) (*Node, error) {
 	case m != nil:
 		n.joined = len(m.Seeds) > 0
 		if err = n.listen(ctx, cmp.Or(cfg.Address, m.Address), ""); err == nil && n.address != m.Address {
-			err = cfg.Dir.SetMembership(&datadir.Membership{Address: n.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly})
+			err = cfg.Dir.SetMembership(&datadir.Membership{
+				Address: n.address, Seeds: m.Seeds, ComputeOnly: m.ComputeOnly,
+			})
 		}
 	case cfg.Token != "":
 		n.joined, err = true, n.requestAdmission(ctx)
@@ -93,9 +96,11 @@ func (n *Node) setRole(m *datadir.Membership) error {
 	n.computeOnly = m == nil && n.cfg.ComputeOnly || m != nil && m.ComputeOnly
 	switch {
 	case n.cfg.ComputeOnly && !n.computeOnly:
-		return errors.New("compute-only: this node has a replica of the store; drain and remove it, then join with an empty directory")
+		return errors.New("compute-only: this node has a replica of the store; drain and remove it, " +
+			"then join with an empty directory")
 	case n.cfg.ComputeOnly && m == nil && n.cfg.Token == "":
-		return errors.New("compute-only: it is for a node that joins a cluster with an empty directory; give --join too")
+		return errors.New("compute-only: it is for a node that joins a cluster with an empty directory; " +
+			"give --join too")
 	case n.computeOnly && len(n.cfg.DataDirs) > 1:
 		return errors.New("compute-only: such a node has no devices, so it takes one --data directory")
 	}
@@ -141,7 +146,8 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 	}
 	for _, path := range n.cfg.DataDirs {
 		if _, err := datadir.ReadDevice(path); n.cfg.Dir.Used() || !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("join: %s holds the data of a server, which is left as it is; a node joins with empty directories", path)
+			return fmt.Errorf("join: %s holds the data of a server, which is left as it is; "+
+				"a node joins with empty directories", path)
 		}
 	}
 	if err := n.listen(ctx, n.cfg.Address, token.Addresses[0]); err != nil {
@@ -156,8 +162,8 @@ func (n *Node) requestAdmission(ctx context.Context) error {
 	return n.cfg.Dir.Join(m, a.Secret, a.Files)
 }
 
-// Resume gives the node its store. On a node of a cluster, it switches the store to the replicated engine and waits for a
-// majority. The caller must call Disconnect before it closes the store, also after an error.
+// Resume gives the node its store. On a node of a cluster, it switches the store to the replicated engine and waits for
+// a majority. The caller must call Disconnect before it closes the store, also after an error.
 func (n *Node) Resume(ctx context.Context, store *datadir.Store) error {
 	n.store = store
 	m := n.cfg.Dir.Membership()
@@ -178,8 +184,8 @@ func (n *Node) Resume(ctx context.Context, store *datadir.Store) error {
 	return nil
 }
 
-// OnConnect calls f as soon as the node listens for other nodes: at once on a node of a cluster, and with the first token
-// on a single server. Parts of the server use it to register the calls that they serve.
+// OnConnect calls f as soon as the node listens for other nodes: at once on a node of a cluster, and with the first
+// token on a single server. Parts of the server use it to register the calls that they serve.
 func (n *Node) OnConnect(f func(*membership.Node)) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -237,7 +243,8 @@ func (n *Node) Check(ctx context.Context) error {
 // RequireStore refuses an action on a compute-only node.
 func (n *Node) RequireStore(action string) error {
 	if n.computeOnly {
-		return errs.New(errs.Conflict, "", "a compute-only node cannot %s; run the command on a node that has the store", action)
+		return errs.New(errs.Conflict, "",
+			"a compute-only node cannot %s; run the command on a node that has the store", action)
 	}
 	return nil
 }
@@ -251,7 +258,8 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 		return in, errs.New(errs.Invalid, "", "%v", err)
 	}
 	if n.cfg.Dir.KeepOrphans() {
-		return in, errs.New(errs.Conflict, "", "other nodes would remove the bodies that are kept since a repair; see aureole repair --forget-lost")
+		return in, errs.New(errs.Conflict, "",
+			"other nodes would remove the bodies that are kept since a repair; see aureole repair --forget-lost")
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -268,7 +276,8 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 			f(p)
 		}
 	} else if in.Address != "" && in.Address != n.address {
-		return in, errs.New(errs.Conflict, "", "this server listens for nodes at %s; restart it to change that", n.address)
+		return in, errs.New(errs.Conflict, "", "this server listens for nodes at %s; restart it to change that",
+			n.address)
 	}
 	in.Address = n.address
 	in.Token, err = p.Invite(ctx, in.Valid)
@@ -279,7 +288,8 @@ func (n *Node) Invite(ctx context.Context, in Invitation) (_ Invitation, err err
 func CheckAddress(address string) error {
 	host, _, err := net.SplitHostPort(address)
 	if address != "" && (err != nil || host == "" || net.ParseIP(host).IsUnspecified()) {
-		return fmt.Errorf("cluster-address: %q is not the host:port by which other nodes reach this one, such as 192.0.2.1:9002", address)
+		return fmt.Errorf("cluster-address: %q is not the host:port by which other nodes reach this one, "+
+			"such as 192.0.2.1:9002", address)
 	}
 	return nil
 }

@@ -18,7 +18,8 @@ type report struct {
 	Started      int64  `json:"started"`           // differs after a restart
 	Failure      string `json:"failure,omitempty"` // of its store
 	RepairErrors int64  `json:"unmended"`          // grows when it cannot make a replica that is missing
-	CutOff       bool   `json:"cutOff,omitempty"`  // it is compute-only, and a node that has the store does not respond to it
+	// it is compute-only, and a node that has the store does not respond to it
+	CutOff bool `json:"cutOff,omitempty"`
 
 	// Only the coordinator knows how many replicas are missing or misplaced in a version of the ring.
 	Ring    uint64 `json:"ring,omitempty"`
@@ -27,7 +28,9 @@ type report struct {
 
 func (s *Service) report() report {
 	c := s.repairer.Counters()
-	r := report{Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.DamageDropped.Load() + c.Errors.Load()}
+	r := report{
+		Version: s.cfg.Version, Started: s.started.UnixNano(), RepairErrors: c.DamageDropped.Load() + c.Errors.Load(),
+	}
 	if err := s.store.Err(); err != nil {
 		r.Failure = err.Error()
 	} else if slices.ContainsFunc(s.Shards(), func(s replicated.ShardStatus) bool { return s.Outdated }) {
@@ -79,7 +82,8 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo) map[
 	return all
 }
 
-// pendingIn returns the replicas that are missing or misplaced in a version of the ring; -1 if they are not counted yet.
+// pendingIn returns the replicas that are missing or misplaced in a version of the ring; -1 if they are not counted
+// yet.
 func pendingIn(reports map[string]report, version uint64) int64 {
 	for _, r := range reports {
 		if r.Ring == version {
@@ -89,8 +93,8 @@ func pendingIn(reports map[string]report, version uint64) int64 {
 	return -1
 }
 
-// PendingReplicas returns the number of replicas that the replicator's last pass has left missing or misplaced, or -1 if no
-// pass has checked this version of the ring.
+// PendingReplicas returns the number of replicas that the replicator's last pass has left missing or misplaced, or -1
+// if no pass has checked this version of the ring.
 func (s *Service) PendingReplicas(ctx context.Context, version uint64) int64 {
 	if !s.store.Alone() {
 		return pendingIn(s.reports(ctx, s.node.Peer().Roster().Storing()), version)

@@ -74,8 +74,8 @@ func New(c Config) *Service {
 	}
 }
 
-// Start lets the node serve reports and commands and act as the coordinator, as soon as it is connected. The caller must
-// call Stop.
+// Start lets the node serve reports and commands and act as the coordinator, as soon as it is connected. The caller
+// must call Stop.
 func (s *Service) Start(ctx context.Context) {
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.node.OnConnect(func(p *membership.Node) {

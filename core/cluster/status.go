@@ -38,14 +38,18 @@ func (s *Service) Status(ctx context.Context) (c Status, err error) {
 	}
 	for i, shard := range shards {
 		c.PendingVotes += differences(shard.Voters, roster.Voters(kv.Shard(i)))
-		up := slices.DeleteFunc(slices.Clone(shard.Voters), func(id string) bool { r, ok := reports[id]; return !ok || r.Failure != "" })
+		up := slices.DeleteFunc(slices.Clone(shard.Voters), func(id string) bool {
+			r, ok := reports[id]
+			return !ok || r.Failure != ""
+		})
 		c.Tolerates = max(0, min(c.Tolerates, len(up)-len(shard.Voters)/2-1))
 	}
 	for _, m := range roster.Current() {
 		r, up := reports[m.ID]
 		shown := NodeStatus{
-			ID: m.ID, Name: m.Name, Address: m.Address, Zone: m.Zone, State: string(m.State), Host: m.Host, ComputeOnly: m.ComputeOnly,
-			Up: up, Failure: r.Failure, Version: r.Version, Coordinator: shards[kv.Control].Leader == m.ID,
+			ID: m.ID, Name: m.Name, Address: m.Address, Zone: m.Zone, State: string(m.State), Host: m.Host,
+			ComputeOnly: m.ComputeOnly, Up: up, Failure: r.Failure, Version: r.Version,
+			Coordinator: shards[kv.Control].Leader == m.ID,
 		}
 		for _, shard := range shards {
 			if slices.Contains(shard.Voters, m.ID) {
@@ -73,7 +77,9 @@ func (s *Service) Status(ctx context.Context) (c Status, err error) {
 
 // differences returns the number of ids that are in only one of two lists.
 func differences(a, b []string) int {
-	return len(slices.DeleteFunc(slices.Concat(a, b), func(id string) bool { return slices.Contains(a, id) && slices.Contains(b, id) }))
+	return len(slices.DeleteFunc(slices.Concat(a, b), func(id string) bool {
+		return slices.Contains(a, id) && slices.Contains(b, id)
+	}))
 }
 
 // CompareReplicas returns the number of shards whose replicas differ.
@@ -85,7 +91,8 @@ func (s *Service) CompareReplicas(ctx context.Context) (differing int64, err err
 		}
 		if len(bySum) > 1 {
 			differing++
-			s.cfg.Logger.Error("the replicas of a shard differ; replace the node that is in the minority", "shard", shard, "members", bySum)
+			s.cfg.Logger.Error("the replicas of a shard differ; replace the node that is in the minority", "shard",
+				shard, "members", bySum)
 		}
 	}
 	s.differingShards.Store(differing)
@@ -100,7 +107,8 @@ func (s *Service) Warnings() (found []string) {
 	}
 	for _, m := range n.Roster().Current() {
 		if !n.Up(m.ID) {
-			found = append(found, fmt.Sprintf("node %s at %s does not respond; see aureole cluster status", m.Name, m.Address))
+			found = append(found, fmt.Sprintf("node %s at %s does not respond; see aureole cluster status", m.Name,
+				m.Address))
 		}
 	}
 	if k := s.differingShards.Load(); k > 0 {

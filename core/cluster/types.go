@@ -15,14 +15,15 @@ type Invitation struct {
 
 // Status is the cluster as one node sees it. A server that is alone has no nodes.
 type Status struct {
-	Nodes           []NodeStatus `json:"members"`
-	Hosts           []HostStatus `json:"hosts,omitempty"`   // not known without a majority
-	Problem         string       `json:"problem,omitempty"` // why this node cannot serve requests
-	Tolerates       int          `json:"tolerates"`         // nodes that may fail now without stopping writes
-	Exposed         int          `json:"exposed"`           // partitions whose replicas the ring puts on one node
-	PendingVotes    int          `json:"pendingVotes"`      // votes that are yet to be given or taken
-	PendingMoves    int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
-	PendingReplicas int64        `json:"pendingCopies"`     // replicas of blobs that are missing or misplaced; -1 if not known
+	Nodes        []NodeStatus `json:"members"`
+	Hosts        []HostStatus `json:"hosts,omitempty"`   // not known without a majority
+	Problem      string       `json:"problem,omitempty"` // why this node cannot serve requests
+	Tolerates    int          `json:"tolerates"`         // nodes that may fail now without stopping writes
+	Exposed      int          `json:"exposed"`           // partitions whose replicas the ring puts on one node
+	PendingVotes int          `json:"pendingVotes"`      // votes that are yet to be given or taken
+	PendingMoves int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
+	// replicas of blobs that are missing or misplaced; -1 if not known
+	PendingReplicas int64 `json:"pendingCopies"`
 
 	// Version is the cluster version: the lowest that any node runs. It is missing if an older program responds.
 	Version kv.Version `json:"clusterVersion,omitempty"`

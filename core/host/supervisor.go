@@ -1,9 +1,11 @@
-// Package host starts this server's work as a host of instances. It opens the hypervisor and the agent in the background and
-// keeps trying until both are there, because the hypervisor may start slowly or later, and S3 must not wait for it.
+// Package host starts this server's work as a host of instances. It opens the hypervisor and the agent in the
+// background and keeps trying until both are there, because the hypervisor may start slowly or later, and S3 must not
+// wait for it.
 //
 // At any time the package can say why no instances run. A call for the agent fails at once while the agent is not open.
 //
-// The package needs a function that opens the two. It does not know which hypervisor that is, or anything about other nodes.
+// The package needs a function that opens the two. It does not know which hypervisor that is, or anything about other
+// nodes.
 package host
 
 import (
@@ -48,8 +50,8 @@ type Hypervisor interface {
 // OpenFunc connects to the hypervisor and opens the agent. After an error, nothing stays open.
 type OpenFunc func(context.Context) (Agent, Hypervisor, error)
 
-// Supervisor owns the agent of this host. It is safe for concurrent use. The zero value is the supervisor of a server that
-// runs no instances.
+// Supervisor owns the agent of this host. It is safe for concurrent use. The zero value is the supervisor of a server
+// that runs no instances.
 type Supervisor struct {
 	mu         sync.Mutex
 	agent      Agent // nil until it is open
@@ -101,7 +103,8 @@ func advice(err error) string {
 	case os.Geteuid() != 0:
 		return "run the server as root, or with --hypervisor off"
 	case errors.Is(err, hypervisor.ErrUnavailable):
-		return "install and start libvirtd and qemu (Debian: libvirt-daemon-system, qemu-system-x86), or name its socket by --libvirt-socket"
+		return "install and start libvirtd and qemu (Debian: libvirt-daemon-system, qemu-system-x86), " +
+			"or name its socket by --libvirt-socket"
 	}
 	return "see docs/operations.md, or run with --hypervisor off"
 }
@@ -116,7 +119,8 @@ func (s *Supervisor) Close() error {
 	return errors.Join(s.agent.Close(), s.hypervisor.Close())
 }
 
-// Starting reports whether the first attempt is still running, and the server should wait for it before it counts as ready.
+// Starting reports whether the first attempt is still running, and the server should wait for it before it counts as
+// ready.
 func (s *Supervisor) Starting() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

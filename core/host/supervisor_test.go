@@ -41,7 +41,8 @@ func TestSupervisorWaitsForTheHypervisor(t *testing.T) {
 
 		synctest.Wait()
 		if got := s.Warnings(); s.Starting() || !slices.Equal(got, []string{"instances: no socket"}) {
-			t.Errorf("after a failed attempt Starting = %t and Warnings = %q; want false and the error", s.Starting(), got)
+			t.Errorf("after a failed attempt Starting = %t and Warnings = %q; want false and the error", s.Starting(),
+				got)
 		}
 		if _, err := s.Agent(); !errors.Is(err, hypervisor.ErrUnavailable) {
 			t.Errorf("Agent without a hypervisor returned %v, want ErrUnavailable", err)
@@ -80,7 +81,8 @@ func TestHangingHypervisorDelaysReadinessOnlyForAWhile(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if s.Starting() || s.Problem() == "" {
-			t.Errorf("after a minute Starting = %t and Problem = %q; want false and a reason", s.Starting(), s.Problem())
+			t.Errorf("after a minute Starting = %t and Problem = %q; want false and a reason", s.Starting(),
+				s.Problem())
 		}
 		testutil.Must(t, s.Close())
 	})
@@ -89,6 +91,7 @@ func TestHangingHypervisorDelaysReadinessOnlyForAWhile(t *testing.T) {
 func TestServerWithoutHypervisorIsReadyAndWarnsOfNothing(t *testing.T) {
 	var s host.Supervisor
 	if s.Starting() || s.Warnings() != nil || s.Problem() == "" {
-		t.Errorf("Starting = %t, Warnings = %q, Problem = %q; want only a problem", s.Starting(), s.Warnings(), s.Problem())
+		t.Errorf("Starting = %t, Warnings = %q, Problem = %q; want only a problem", s.Starting(), s.Warnings(),
+			s.Problem())
 	}
 }

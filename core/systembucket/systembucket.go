@@ -1,7 +1,8 @@
-// Package systembucket stores machine images and snapshots in a bucket of the system, which belongs to an account without
-// users. So they are as durable as all other objects, with checksums and repair.
+// Package systembucket stores machine images and snapshots in a bucket of the system, which belongs to an account
+// without users. So they are as durable as all other objects, with checksums and repair.
 //
-// An object is stored completely or not at all, whatever its size. Open aborts the uploads that a crash has interrupted.
+// An object is stored completely or not at all, whatever its size. Open aborts the uploads that a crash has
+// interrupted.
 //
 // The package needs the object service. It does not know what the objects contain.
 package systembucket
@@ -119,7 +120,9 @@ func (s *Bucket) Put(ctx context.Context, key string, body io.Reader, size int64
 }
 
 // Upload writes an object in parts to any bucket, with the permissions of who.
-func (s *Bucket) Upload(ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag) (err error) {
+func (s *Bucket) Upload(
+	ctx context.Context, who iam.Principal, to records.Location, body io.Reader, tagged []records.Tag,
+) (err error) {
 	bucket, key, size := to.Bucket, to.Key, to.Size
 	in := &object.CreateUploadInput{Bucket: bucket, Key: key}
 	for _, t := range tagged {

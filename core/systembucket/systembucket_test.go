@@ -29,7 +29,9 @@ func (*objects) CreateBucket(context.Context, iam.Principal, object.CreateBucket
 	return object.Bucket{}, errs.New(errs.Exists, object.BucketOwned, "")
 }
 
-func (o *objects) ListUploads(context.Context, iam.Principal, *object.ListUploadsInput) (*object.ListUploadsPage, error) {
+func (o *objects) ListUploads(
+	context.Context, iam.Principal, *object.ListUploadsInput,
+) (*object.ListUploadsPage, error) {
 	return &object.ListUploadsPage{Uploads: o.unfinished}, nil
 }
 
@@ -70,7 +72,9 @@ func TestOpenAbortsOnlyUploadsThatNoOtherNodeMayBeWriting(t *testing.T) {
 func TestLargeImagesStayWithinTheLimitOfParts(t *testing.T) {
 	for _, size := range []int64{65 << 20, 1<<40 + 1} {
 		o := new(objects)
-		b := testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{Buckets: o, Uploads: o, Alone: true}))(t)
+		b := testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{
+			Buckets: o, Uploads: o, Alone: true,
+		}))(t)
 		testutil.Must(t, b.Put(t.Context(), "image", nil, size))
 		var sum int64
 		for _, n := range o.parts {
@@ -87,6 +91,7 @@ func TestFailedUploadIsAborted(t *testing.T) {
 	b := testutil.MustGet(systembucket.Open(t.Context(), systembucket.Config{Buckets: o, Uploads: o, Alone: true}))(t)
 	err := b.Put(t.Context(), "image", nil, 1<<30)
 	if !errors.Is(err, io.ErrUnexpectedEOF) || o.completed || !slices.Equal(o.aborted, []string{"image"}) {
-		t.Errorf("Put returned %v, completed: %t, aborted %q; want the part's error and an abort", err, o.completed, o.aborted)
+		t.Errorf("Put returned %v, completed: %t, aborted %q; want the part's error and an abort", err, o.completed,
+			o.aborted)
 	}
 }

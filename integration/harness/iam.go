@@ -9,14 +9,16 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// IAM calls an action of IAM as the root of the server's first account, and returns the body of the response. params are
-// names and values.
+// IAM calls an action of IAM as the root of the server's first account, and returns the body of the response. params
+// are names and values.
 func (s *Server) IAM(action string, params ...string) (string, error) {
 	form := url.Values{"Action": {action}, "Version": {"2010-05-08"}}
 	for p := range slices.Chunk(params, 2) {
 		form.Set(p[0], p[1])
 	}
-	to := wire.Target{Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
+	to := wire.Target{
+		Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region,
+	}
 	reply, err := to.Query("iam", form.Encode())
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", action, err)
@@ -27,11 +29,12 @@ func (s *Server) IAM(action string, params ...string) (string, error) {
 	return string(reply.Body), nil
 }
 
-// CreateUser creates an IAM user without permissions and imports an access key for it. account is the id of the server's
-// first account.
+// CreateUser creates an IAM user without permissions and imports an access key for it. account is the id of the
+// server's first account.
 func (s *Server) CreateUser(account, name, access, secret string) (string, error) {
 	if _, err := s.IAM("CreateUser", "UserName", name); err != nil {
 		return "", err
 	}
-	return s.CLI("admin", "user", "key", "create", name, "--account", account, "--access-key", access, "--secret-key", secret)
+	return s.CLI("admin", "user", "key", "create", name, "--account", account, "--access-key", access, "--secret-key",
+		secret)
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ErrOtherStore means that a data directory contains an older copy of its store, or the store of another server. If that
-// store were used, bodies that it does not know would be removed as orphans.
+// ErrOtherStore means that a data directory contains an older copy of its store, or the store of another server. If
+// that store were used, bodies that it does not know would be removed as orphans.
 var ErrOtherStore = errors.New("this is not the store that was served last")
 
-// Age distinguishes copies of a store. The store counts the starts of its server in a row, and the data directory counts them
-// in its manifest.
+// Age distinguishes copies of a store. The store counts the starts of its server in a row, and the data directory
+// counts them in its manifest.
 type Age struct {
 	Region string `json:"region"`
 	Starts int64  `json:"starts"`
@@ -29,8 +29,8 @@ func (a *Age) Learn(s kv.Shard, row, value []byte) {
 	}
 }
 
-// Check returns ErrOtherStore if the store with this age does not belong to the data directory, or is older than the one that
-// was served last.
+// Check returns ErrOtherStore if the store with this age does not belong to the data directory, or is older than the
+// one that was served last.
 func (a *Age) Check(dir *Dir) error {
 	switch {
 	case dir.Starts() == 0: // written by an older version, restored, or accepted by a repair
@@ -38,7 +38,8 @@ func (a *Age) Check(dir *Dir) error {
 	case a.Region != "" && a.Region != dir.ID():
 		return fmt.Errorf("%s: %w: it belongs to another server's data", dir.Store(), ErrOtherStore)
 	case a.Starts < dir.Starts():
-		return fmt.Errorf("%s: %w: it is older, from start %d of %d", dir.Store(), ErrOtherStore, a.Starts, dir.Starts())
+		return fmt.Errorf("%s: %w: it is older, from start %d of %d", dir.Store(), ErrOtherStore, a.Starts,
+			dir.Starts())
 	}
 	return nil
 }
@@ -58,8 +59,8 @@ func readAge(ctx context.Context, store kv.Store) (a Age, err error) {
 	return a, err
 }
 
-// countStart counts a successful start in the store and then in the data directory. So after a crash between the two, the
-// store has the higher number, which Check accepts.
+// countStart counts a successful start in the store and then in the data directory. So after a crash between the two,
+// the store has the higher number, which Check accepts.
 func countStart(ctx context.Context, store kv.Store, dir *Dir) error {
 	if dir.Membership() != nil {
 		return dir.SetStarted(0) // its store is compared with its log instead

@@ -1,4 +1,5 @@
-// Package datadir manages the first data directory: its files, the lock that reserves it for one process, and its schema.
+// Package datadir manages the first data directory: its files, the lock that reserves it for one process, and its
+// schema.
 //
 //	DATA/aureole.json   identity and schema number of the directory
 //	DATA/NAME.copy      copies of aureole.json, aureole-device.json and node.key, which restore a damaged one
@@ -17,12 +18,13 @@
 //	DATA/snapshots/     data of running backups; removed with them
 //	DATA/aureole-restore.json  a restore to the directory is running, or was interrupted
 //
-// Only one process at a time can use a directory. The lock belongs to the kernel, so a killed process leaves none behind. A
-// directory with a newer schema is refused and not changed. A directory with an older one is migrated in steps, which can be
-// repeated after a crash. Files are written durably and atomically.
+// Only one process at a time can use a directory. The lock belongs to the kernel, so a killed process leaves none
+// behind. A directory with a newer schema is refused and not changed. A directory with an older one is migrated in
+// steps, which can be repeated after a crash. Files are written durably and atomically.
 //
-// [OpenStore] and [OpenDevices] open the store and the devices that the data directories of a server hold. Neither takes an
-// empty directory for a new store or device once the server has started, because its disk may only be unmounted.
+// [OpenStore] and [OpenDevices] open the store and the devices that the data directories of a server hold. Neither
+// takes an empty directory for a new store or device once the server has started, because its disk may only be
+// unmounted.
 //
 // The package needs a local file system with flock. It does not know what the rows and the blobs mean.
 package datadir
@@ -85,8 +87,8 @@ type Dir struct {
 	fresh    bool
 }
 
-// Open locks a data directory. It makes the directory if it is missing or empty, and migrates it if it has an older schema. The
-// caller must call Close.
+// Open locks a data directory. It makes the directory if it is missing or empty, and migrates it if it has an older
+// schema. The caller must call Close.
 func Open(path string) (*Dir, error) { return open(path, current()) }
 
 // OpenExisting is like Open, but fails if there is no data directory.
@@ -104,9 +106,9 @@ func OpenExisting(path string) (*Dir, error) {
 	return Open(path)
 }
 
-// CheckOwner returns an error if root runs a command on the directory of a server that runs as another user. That server
-// could not use files that root makes there: the kernel does not allow hard links to files of other users, so later
-// backups would lack them. And root would follow symbolic links that the other user has made.
+// CheckOwner returns an error if root runs a command on the directory of a server that runs as another user. That
+// server could not use files that root makes there: the kernel does not allow hard links to files of other users, so
+// later backups would lack them. And root would follow symbolic links that the other user has made.
 func CheckOwner(path string) error {
 	fi, err := os.Stat(DeviceDir(path))
 	if err != nil {
@@ -165,8 +167,8 @@ func (d *Dir) Fresh() bool { return d.fresh }
 // Store returns the directory of the store.
 func (d *Dir) Store() string { return StoreDir(d.path) }
 
-// Snapshots returns the directory for snapshots of the store. They are removed when the process that made them ends, or on
-// the next start.
+// Snapshots returns the directory for snapshots of the store. They are removed when the process that made them ends, or
+// on the next start.
 func (d *Dir) Snapshots() string { return filepath.Join(d.path, "snapshots") }
 
 // Instances returns the directory for the disks, consoles and cached images of instances.
@@ -246,27 +248,31 @@ func (d *Dir) readManifest(l layout) error {
 		return fmt.Errorf("%s: %w: aureole.json is damaged; restore it from a backup", d.path, ErrForeign)
 	}
 	if m.Schema > l.schema && (m.Schema != nodeSchema || m.Membership == nil) {
-		return fmt.Errorf("%s: %w: its schema is %d, this program knows up to %d", d.path, ErrNewerSchema, m.Schema, l.schema)
+		return fmt.Errorf("%s: %w: its schema is %d, this program knows up to %d", d.path, ErrNewerSchema, m.Schema,
+			l.schema)
 	}
 	d.manifest, d.fresh = m, false
 	return nil
 }
 
-// checkEmpty returns an error if the directory has other content, for example because --data is mistyped. Files that a first
-// start makes before the manifest are allowed.
+// checkEmpty returns an error if the directory has other content, for example because --data is mistyped. Files that a
+// first start makes before the manifest are allowed.
 func (d *Dir) checkEmpty() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return strings.TrimSuffix(e.Name(), ".copy") == deviceFile }) {
-		return fmt.Errorf("%s: %w: it holds a device, but aureole.json is missing; restore that file from a backup, or name the server's first directory first", d.path, ErrForeign)
+	if slices.ContainsFunc(entries,
+		func(e fs.DirEntry) bool { return strings.TrimSuffix(e.Name(), ".copy") == deviceFile }) {
+		return fmt.Errorf("%s: %w: it holds a device, but aureole.json is missing; restore that file from a backup, "+
+			"or name the server's first directory first", d.path, ErrForeign)
 	}
 	for _, e := range entries {
 		switch e.Name() {
 		case "LOCK", "lost+found", "aureole.json.tmp", "aureole.json.copy", "aureole.json.copy.tmp":
 		default:
-			return fmt.Errorf("%s: %w: it holds %q but no aureole.json; give an empty directory", d.path, ErrForeign, e.Name())
+			return fmt.Errorf("%s: %w: it holds %q but no aureole.json; give an empty directory", d.path, ErrForeign,
+				e.Name())
 		}
 	}
 	return nil
@@ -302,7 +308,8 @@ func secret(name string, mustExist bool) (string, error) {
 	s, err := readSecret(name)
 	if !errors.Is(err, fs.ErrNotExist) || mustExist {
 		if errors.Is(err, fs.ErrNotExist) {
-			err = fmt.Errorf("%s is missing; without it the secrets in the store cannot be read, restore it from a backup", name)
+			err = fmt.Errorf("%s is missing; without it the secrets in the store cannot be read, "+
+				"restore it from a backup", name)
 		}
 		return s, err
 	}

@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrDeviceMissing means that the directory of a known device is missing or empty, as if its disk is not mounted. It must not
-// be used as a new device, because the data on the old one would be forgotten.
+// ErrDeviceMissing means that the directory of a known device is missing or empty, as if its disk is not mounted. It
+// must not be used as a new device, because the data on the old one would be forgotten.
 var ErrDeviceMissing = errors.New("the device's directory is missing or empty; is its disk mounted?")
 
 // deviceFile is the file that identifies the device of a data directory. It is next to blobs/.
@@ -38,8 +38,8 @@ func ReadDevice(path string) (Device, error) {
 	return d, nil
 }
 
-// ClaimDevice checks that the data directory at path contains the device want. If the directory is empty, it becomes that device
-// if mayCreate is true; otherwise the error is ErrDeviceMissing.
+// ClaimDevice checks that the data directory at path contains the device want. If the directory is empty, it becomes
+// that device if mayCreate is true; otherwise the error is ErrDeviceMissing.
 func ClaimDevice(path string, want Device, mayCreate bool) error {
 	have, err := ReadDevice(path)
 	switch {
@@ -71,8 +71,8 @@ func ClaimDevice(path string, want Device, mayCreate bool) error {
 	return writeWithCopy(filepath.Join(path, deviceFile), append(data, '\n'), 0o600)
 }
 
-// PrepareDevice checks that the data directory at path exists and can be written, and that it contains a device or can become
-// one. Call it before the device is added to the ring.
+// PrepareDevice checks that the data directory at path exists and can be written, and that it contains a device or can
+// become one. Call it before the device is added to the ring.
 func PrepareDevice(path string) error {
 	if _, err := ReadDevice(path); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 		return err
@@ -96,7 +96,8 @@ func UnclaimDevice(path string) error {
 	return errors.Join(os.Remove(copyName(name)), os.Remove(name))
 }
 
-// Started reports whether a server has ever started successfully on this directory. From then on, its devices must exist.
+// Started reports whether a server has ever started successfully on this directory. From then on, its devices must
+// exist.
 func (d *Dir) Started() bool { return d.manifest.Started }
 
 // SetStarted records a successful start. starts is the number of starts in the store; 0 means unknown. The start has

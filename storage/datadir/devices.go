@@ -19,7 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// DefaultReplicas is the number of replicas of a blob unless the operator chooses one. A ring with fewer devices makes fewer.
+// DefaultReplicas is the number of replicas of a blob unless the operator chooses one. A ring with fewer devices makes
+// fewer.
 const DefaultReplicas = 3
 
 // ClusterOverload is so high that the ring keeps replicas on different nodes whatever the weights are.
@@ -79,8 +80,8 @@ func OpenDevices(ctx context.Context, dir *Dir, cfg DevicesConfig) (_ *Devices, 
 // Close closes the ring and the devices.
 func (ds *Devices) Close() error { return ds.Manager.Close() }
 
-// ApplyConfig makes the ring match the configuration: new data directories become devices, moved ones are recognized, and
-// the number of replicas is set. On a single server it fails if too few devices are open for a write.
+// ApplyConfig makes the ring match the configuration: new data directories become devices, moved ones are recognized,
+// and the number of replicas is set. On a single server it fails if too few devices are open for a write.
 func (ds *Devices) ApplyConfig(ctx context.Context) error {
 	if err := errors.Join(ds.prepareRing(ctx), ds.matchDirs(ctx)); err != nil {
 		return err
@@ -112,8 +113,8 @@ func (ds *Devices) Err() error {
 // Warnings returns a message for the operator about each device that accepts no blobs.
 func (ds *Devices) Warnings() []string { return append(ds.unusable(), ds.full()...) }
 
-// Candidate returns the device that a directory would become, without changing anything. A weight of 0 means the size of
-// the file system. It returns ErrUnusable or ErrDeviceExists if the directory cannot become a device.
+// Candidate returns the device that a directory would become, without changing anything. A weight of 0 means the size
+// of the file system. It returns ErrUnusable or ErrDeviceExists if the directory cannot become a device.
 func (ds *Devices) Candidate(path, zone string, weight float64) (d ring.Device, err error) {
 	if !filepath.IsAbs(path) {
 		return d, fmt.Errorf("%w: %q is not absolute", ErrUnusable, path)
@@ -129,7 +130,8 @@ func (ds *Devices) Candidate(path, zone string, weight float64) (d ring.Device, 
 		return d, fmt.Errorf("%w: %s does not exist: mount its disk, then make the directory", ErrUnusable, path)
 	}
 	if have, err := ReadDevice(path); err == nil {
-		return d, fmt.Errorf("%w: %s holds device %d of a server; give an empty directory", ErrDeviceExists, path, have.ID)
+		return d, fmt.Errorf("%w: %s holds device %d of a server; give an empty directory", ErrDeviceExists, path,
+			have.ID)
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return d, fmt.Errorf("%w: %w", ErrUnusable, err)
 	}
@@ -149,8 +151,8 @@ func (ds *Devices) Add(ctx context.Context, path, zone string, weight float64) (
 	return id, err
 }
 
-// prepareRing is for the first start of a node that has joined. From then on, replicas are kept on different nodes even if
-// these differ in size. Devices that an interrupted first start has added get their weight.
+// prepareRing is for the first start of a node that has joined. From then on, replicas are kept on different nodes even
+// if these differ in size. Devices that an interrupted first start has added get their weight.
 func (ds *Devices) prepareRing(ctx context.Context) error {
 	if !ds.cfg.Joined || len(ds.cfg.DataDirs) == 0 || ds.dir.Started() {
 		return nil
@@ -171,9 +173,9 @@ func (ds *Devices) prepareRing(ctx context.Context) error {
 	return err
 }
 
-// openDevice opens the device of a data directory. If the directory of a known device is empty, its disk is probably not
-// mounted, so this is an error. A device is new only on the first start, or if its weight is 0, which is the case while
-// AddDevice adds it.
+// openDevice opens the device of a data directory. If the directory of a known device is empty, its disk is probably
+// not mounted, so this is an error. A device is new only on the first start, or if its weight is 0, which is the case
+// while AddDevice adds it.
 func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.Device, err error) {
 	defer func() {
 		if err != nil {
@@ -191,7 +193,9 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 	}
 	dir := DeviceDir(d.Hint)
 	_, was := os.Stat(dir)
-	dev, err := blobpool.OpenLocal(ctx, blob.Options{Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob")})
+	dev, err := blobpool.OpenLocal(ctx, blob.Options{
+		Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob"),
+	})
 	if err != nil && mayCreate && errors.Is(was, fs.ErrNotExist) {
 		// The device could not be made. Leave the directory as it was, for another try.
 		err = errors.Join(err, os.RemoveAll(dir), UnclaimDevice(d.Hint))
@@ -204,11 +208,13 @@ func (ds *Devices) describe(path, zone string, weight float64) ring.Device {
 	if weight == 0 {
 		weight = SizeGiB(path)
 	}
-	return ring.Device{Node: ds.dir.ID(), Zone: cmp.Or(zone, ds.cfg.Zone), Name: filepath.Base(path), Hint: path, Weight: weight}
+	return ring.Device{
+		Node: ds.dir.ID(), Zone: cmp.Or(zone, ds.cfg.Zone), Name: filepath.Base(path), Hint: path, Weight: weight,
+	}
 }
 
-// matchDirs checks that every --data directory is a device. It adds new ones and updates the paths of moved ones. Devices
-// that were added to the running server need no --data, because the ring knows their directories.
+// matchDirs checks that every --data directory is a device. It adds new ones and updates the paths of moved ones.
+// Devices that were added to the running server need no --data, because the ring knows their directories.
 func (ds *Devices) matchDirs(ctx context.Context) error {
 	for _, path := range ds.cfg.DataDirs {
 		if ds.deviceAt(path) != nil {
@@ -260,17 +266,20 @@ func (ds *Devices) SharedDisk(path string) string {
 			return ""
 		}
 		if SameFileSystem(d.Hint, path) {
-			return fmt.Sprintf("%s and %s are on one file system: replicas on both are lost together when its disk fails", path, d.Hint)
+			return fmt.Sprintf("%s and %s are on one file system: "+
+				"replicas on both are lost together when its disk fails", path, d.Hint)
 		}
 	}
 	return ""
 }
 
-// checkQuorum returns an error if too few devices are open to make writes durable; an operator must then check the missing
-// ones. If there are enough, the server starts, and devices that stay missing are marked as failed after some time.
+// checkQuorum returns an error if too few devices are open to make writes durable; an operator must then check the
+// missing ones. If there are enough, the server starts, and devices that stay missing are marked as failed after some
+// time.
 func (ds *Devices) checkQuorum() error {
 	if up, need := ds.writable(); up < need && ds.cfg.Store.Alone() { // other nodes may be starting too
-		err := fmt.Errorf("only %d of %d devices could be opened and %d are needed", up, len(ds.Manager.Ring().All()), need)
+		err := fmt.Errorf("only %d of %d devices could be opened and %d are needed", up, len(ds.Manager.Ring().All()),
+			need)
 		ds.openErrors.Range(func(_, why any) bool {
 			err = fmt.Errorf("%w; %w", err, why.(error))
 			return true
@@ -299,7 +308,8 @@ func (ds *Devices) full() []string {
 	var full []string
 	for _, u := range ds.Manager.Pool().Usage() {
 		if u.Attached && u.Blob.Total > 0 && u.Blob.Free == 0 {
-			full = append(full, fmt.Sprintf("device %d at %s is full: free space there, or add a device; %d MiB are kept back",
+			full = append(full, fmt.Sprintf("device %d at %s is full: free space there, or add a device; "+
+				"%d MiB are kept back",
 				u.Device.ID, u.Device.Hint, blob.DefaultReserve>>20))
 		}
 	}
@@ -313,7 +323,8 @@ func (ds *Devices) unusable() []string {
 		id, what := u.Device.ID, ""
 		switch {
 		case u.Device.State == ring.Failed:
-			what = fmt.Sprintf("is marked failed: aureole ring activate %d takes it back, aureole ring remove %d forgets it", id, id)
+			what = fmt.Sprintf("is marked failed: aureole ring activate %d takes it back, "+
+				"aureole ring remove %d forgets it", id, id)
 		case u.Device.Node != ds.dir.ID():
 			continue // its node reports it
 		case !u.Attached:

@@ -43,11 +43,13 @@ func startOn(t *testing.T, paths ...string) (_ *storage, err error) {
 	dir := testutil.MustGet(datadir.Open(datadir.Home(paths)))(t)
 	opened = append(opened, dir)
 	testutil.MustGet(dir.NodeKey())(t)
-	if s.store, err = datadir.OpenStore(ctx, dir, datadir.StoreConfig{Engine: local.Default(""), DataDirs: paths, Logger: log}); err != nil {
+	if s.store, err = datadir.OpenStore(ctx, dir, datadir.StoreConfig{Engine: local.Default(""), DataDirs: paths,
+		Logger: log}); err != nil {
 		return nil, err
 	}
 	opened = append(opened, s.store)
-	if s.devices, err = datadir.OpenDevices(ctx, dir, datadir.DevicesConfig{Store: s.store.KV, DataDirs: paths, Logger: log}); err != nil {
+	if s.devices, err = datadir.OpenDevices(ctx, dir, datadir.DevicesConfig{Store: s.store.KV, DataDirs: paths,
+		Logger: log}); err != nil {
 		return nil, err
 	}
 	opened = append(opened, s.devices)
@@ -67,7 +69,8 @@ func TestEmptyDirectoryIsNotTakenForItsDevice(t *testing.T) {
 	}
 	s := testutil.MustGet(startOn(t, first, moved))(t)
 	if all := s.devices.Manager.Ring().All(); len(all) != 2 || all[1].Hint != moved || s.devices.Err() != nil {
-		t.Errorf("after a start with the moved directory the devices are %+v (%v), want the second at %s", all, s.devices.Err(), moved)
+		t.Errorf("after a start with the moved directory the devices are %+v (%v), want the second at %s", all,
+			s.devices.Err(), moved)
 	}
 }
 

@@ -101,9 +101,9 @@ func makeDataDir(path string) error {
 	return err
 }
 
-// restrictDataDir removes the write permission of other users from a data directory. They could replace files, or respond to admin
-// commands while no server runs. If the directory belongs to another user, as may be the case in a container, it is not
-// changed.
+// restrictDataDir removes the write permission of other users from a data directory. They could replace files, or
+// respond to admin commands while no server runs. If the directory belongs to another user, as may be the case in a
+// container, it is not changed.
 func restrictDataDir(path string) {
 	const others = 0o022
 	if fi, err := os.Stat(path); err == nil && fi.Mode().Perm()&others != 0 {

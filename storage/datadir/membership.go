@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// nodeSchema is the schema of a node's directory. Versions that know no clusters refuse it: they would write to the store
-// without its log.
+// nodeSchema is the schema of a node's directory. Versions that know no clusters refuse it: they would write to the
+// store without its log.
 const nodeSchema = 2
 
 // ErrInCluster means that a command does not work on the directory of a node.
@@ -67,12 +67,14 @@ func (d *Dir) Join(m *Membership, nodeKey []byte, files map[string][]byte) error
 	}
 	for _, name := range sharedFiles() {
 		if path := filepath.Join(d.path, name); files[name] != nil {
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), WriteFile(path, files[name], 0o600)); err != nil {
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700),
+				WriteFile(path, files[name], 0o600)); err != nil {
 				return err
 			}
 		}
 	}
-	if err := writeWithCopy(filepath.Join(d.path, "node.key"), []byte(hex.EncodeToString(nodeKey)+"\n"), 0o600); err != nil {
+	if err := writeWithCopy(filepath.Join(d.path, "node.key"), []byte(hex.EncodeToString(nodeKey)+"\n"),
+		0o600); err != nil {
 		return err
 	}
 	return d.SetMembership(m)

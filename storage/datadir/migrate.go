@@ -8,16 +8,16 @@ type layout struct {
 	steps  []step
 }
 
-// step migrates a directory from schema from to from+1. It must be possible to repeat it after a crash: the new schema number
-// is written only after the step.
+// step migrates a directory from schema from to from+1. It must be possible to repeat it after a crash: the new schema
+// number is written only after the step.
 type step struct {
 	from int
 	what string
 	run  func(dir string) error
 }
 
-// current returns the layout of this version. To change the directory's layout, increase schema and add a step. Changes in
-// the store need no step, because its records have schema numbers of their own.
+// current returns the layout of this version. To change the directory's layout, increase schema and add a step. Changes
+// in the store need no step, because its records have schema numbers of their own.
 func current() layout { return layout{schema: 1} }
 
 // migrate runs the necessary steps in order.

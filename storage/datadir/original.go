@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// originalFile contains its own time of birth. No program that copies files can keep that time; a snapshot of a disk does.
+// originalFile contains its own time of birth. No program that copies files can keep that time; a snapshot of a disk
+// does.
 const originalFile = "original"
 
 // birth returns the time at which a file was made, or its inode if the file system does not record that.
@@ -37,8 +38,8 @@ func (d *Dir) Copied() bool {
 	return err != nil || born != string(recorded)
 }
 
-// MarkOriginal makes Copied false for this directory, and true for its copies. An earlier copy is told even if it is written
-// into the existing files.
+// MarkOriginal makes Copied false for this directory, and true for its copies. An earlier copy is told even if it is
+// written into the existing files.
 func (d *Dir) MarkOriginal() error {
 	name := filepath.Join(d.path, originalFile)
 	f, err := os.OpenFile(name+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

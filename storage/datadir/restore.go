@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// restoreFile marks a directory to which a backup is being restored. No server starts on a directory that has this file.
+// restoreFile marks a directory to which a backup is being restored. No server starts on a directory that has this
+// file.
 const restoreFile = "aureole-restore.json"
 
 // ErrNotEmpty means that a directory for a restore is not empty.
@@ -22,8 +23,8 @@ type Restore struct {
 	lock  *os.File
 }
 
-// BeginRestore prepares data directories for a restore. They must be missing or empty, or left by an interrupted restore,
-// whose files it removes. The caller must call Close.
+// BeginRestore prepares data directories for a restore. They must be missing or empty, or left by an interrupted
+// restore, whose files it removes. The caller must call Close.
 func BeginRestore(paths []string, backup string) (_ *Restore, err error) {
 	for _, path := range paths {
 		if err := checkRestorable(path); err != nil {
@@ -44,7 +45,8 @@ func BeginRestore(paths []string, backup string) (_ *Restore, err error) {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
 		}
-		// Write the mark first and remove it last, because it means that everything else in the directory may be removed.
+		// Write the mark first and remove it last, because it means that everything else in the directory may be
+		// removed.
 		err := WriteFile(filepath.Join(path, restoreFile), append(mark, '\n'), 0o600)
 		if err == nil {
 			err = removeRest(path)

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// adminSocket is the UNIX socket of the admin API in the data directory. Only root and the user of the server can connect to
-// it or replace it, so neither side needs further authentication.
+// adminSocket is the UNIX socket of the admin API in the data directory. Only root and the user of the server can
+// connect to it or replace it, so neither side needs further authentication.
 const adminSocket = "admin.sock"
 
-// maxSocketPath is the maximum length of a UNIX socket's path. sun_path has 108 bytes on Linux and 104 on other systems,
-// including the final zero.
+// maxSocketPath is the maximum length of a UNIX socket's path. sun_path has 108 bytes on Linux and 104 on other
+// systems, including the final zero.
 const maxSocketPath = 103
 
 // ListenAdmin listens on the socket of the admin API. It replaces a socket that a killed server has left, which is safe
@@ -62,8 +62,8 @@ func (s *socketListener) Close() error {
 	return err
 }
 
-// DialAdmin connects to the admin API of the server on the data directory path. It returns ErrNoServer if no server runs
-// there.
+// DialAdmin connects to the admin API of the server on the data directory path. It returns ErrNoServer if no server
+// runs there.
 func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 	var c net.Conn
 	err := withSocketPath(path, func(name string) (err error) {
@@ -73,7 +73,8 @@ func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ECONNREFUSED): // the server was stopped or killed
 		if _, missing := os.Stat(filepath.Join(path, "aureole.json")); errors.Is(missing, fs.ErrNotExist) {
-			return nil, fmt.Errorf("%s is no data directory of a server that was started; name it by --data or AUREOLE_DATA", path)
+			return nil, fmt.Errorf("%s is no data directory of a server that was started; "+
+				"name it by --data or AUREOLE_DATA", path)
 		}
 		return nil, fmt.Errorf("%w on %s; start it with: aureole serve --data %s", ErrNoServer, path, path)
 	case err != nil:
@@ -82,8 +83,8 @@ func DialAdmin(ctx context.Context, path string) (net.Conn, error) {
 	return c, nil
 }
 
-// withSocketPath calls f with a path of the admin socket that is short enough for an address. If the directory's path is too
-// long, it uses the descriptor of the open directory in /proc.
+// withSocketPath calls f with a path of the admin socket that is short enough for an address. If the directory's path
+// is too long, it uses the descriptor of the open directory in /proc.
 func withSocketPath(dataDir string, f func(path string) error) error {
 	path := filepath.Join(dataDir, adminSocket)
 	if len(path) <= maxSocketPath {

@@ -14,7 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb/mirrorfs"
 )
 
-// NewestReplicas returns the directories of the replicas of a stopped server's store that are known to have all commits.
+// NewestReplicas returns the directories of the replicas of a stopped server's store that are known to have all
+// commits.
 func NewestReplicas(dir *Dir) []string {
 	dirs := []string{dir.Store()}
 	if len(dir.StoreReplicas()) == 0 {
@@ -60,9 +61,8 @@ type Store struct {
 	otherDirs []string     // the other data directories that have a replica
 }
 
-// OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last, or
-// belongs to another server, and cluster.ErrNewerVersion if it needs a newer program.
-// The caller must call Close.
+// OpenStore opens the store of dir. It returns ErrOtherStore if the store is older than the one that was served last,
+// or belongs to another server, and cluster.ErrNewerVersion if it needs a newer program. The caller must call Close.
 func OpenStore(ctx context.Context, dir *Dir, cfg StoreConfig) (*Store, error) {
 	s := &Store{dir: dir, cfg: cfg}
 	c := cfg.Engine
@@ -102,19 +102,22 @@ func (s *Store) RecordStart(ctx context.Context) error {
 	return nil
 }
 
-// Warnings returns messages for the operator about damaged files, about data that is kept because of an earlier loss, and
-// about replicas of the store that are not in use.
+// Warnings returns messages for the operator about damaged files, about data that is kept because of an earlier loss,
+// and about replicas of the store that are not in use.
 func (s *Store) Warnings() []string {
 	var found []string
 	for _, d := range s.KV.Damaged() {
 		if !s.KV.Alone() {
-			found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read here; replace this node", d))
+			found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read here; "+
+				"replace this node", d))
 			continue
 		}
-		found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read; stop the server and run aureole repair %s", d, s.dir.Path()))
+		found = append(found, fmt.Sprintf("the store's file %v: some records cannot be read; "+
+			"stop the server and run aureole repair %s", d, s.dir.Path()))
 	}
 	if s.dir.KeepOrphans() {
-		found = append(found, "bodies without a record are kept since a repair lost records; aureole repair --forget-lost lets them go")
+		found = append(found, "bodies without a record are kept since a repair lost records; "+
+			"aureole repair --forget-lost lets them go")
 	}
 	if s.mirror != nil {
 		for _, what := range s.mirror.Failures() {
@@ -134,7 +137,8 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 	case !s.dir.Started():
 		replicas = mirrorfs.Replicas
 	default:
-		s.cfg.Logger.Warn("the store is only in the first data directory; --store-replicas 3 keeps it on three, and --store-replicas 1 ends this warning")
+		s.cfg.Logger.Warn("the store is only in the first data directory; --store-replicas 3 keeps it on three, " +
+			"and --store-replicas 1 ends this warning")
 	}
 	if len(s.dir.StoreReplicas()) == 0 && replicas != mirrorfs.Replicas {
 		return nil
@@ -163,11 +167,13 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 	if len(s.dir.StoreReplicas()) == 0 && len(dirs) < mirrorfs.Replicas {
 		return errors.New("store-replicas: three replicas need three --data directories")
 	}
-	if err := s.dir.setStoreReplicas(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.dir.StoreReplicas(), dirs))))); err != nil {
+	if err := s.dir.setStoreReplicas(slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.dir.StoreReplicas(),
+		dirs))))); err != nil {
 		return err
 	}
 	if s.mirror, err = mirrorfs.Open(cfg); errors.Is(err, mirrorfs.ErrNoQuorum) {
-		return fmt.Errorf("%w; mount the others and name them by --data, or accept one that may be outdated by --store-replicas 1", err)
+		return fmt.Errorf("%w; mount the others and name them by --data, "+
+			"or accept one that may be outdated by --store-replicas 1", err)
 	} else if err != nil {
 		return err
 	}
@@ -175,8 +181,8 @@ func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 	return nil
 }
 
-// replicaDirs returns up to three data directories for the store: the first, those that have a replica, and then new ones. A directory
-// that had a replica and is empty now is not new: its disk may not be mounted.
+// replicaDirs returns up to three data directories for the store: the first, those that have a replica, and then new
+// ones. A directory that had a replica and is empty now is not new: its disk may not be mounted.
 func (s *Store) replicaDirs() ([]string, error) {
 	dirs, fresh := []string{s.dir.Path()}, []string(nil)
 	for _, path := range s.cfg.DataDirs {
@@ -207,7 +213,8 @@ func (s *Store) replicaDirs() ([]string, error) {
 			dirs = append(dirs, path)
 		}
 	}
-	slices.SortStableFunc(dirs[1:], func(a, b string) int { return cmp.Compare(epoch(b), epoch(a)) }) // a replaced disk may be back
+	// a replaced disk may be back
+	slices.SortStableFunc(dirs[1:], func(a, b string) int { return cmp.Compare(epoch(b), epoch(a)) })
 	dirs = append(dirs, fresh...)
 	return dirs[:min(len(dirs), mirrorfs.Replicas)], nil
 }

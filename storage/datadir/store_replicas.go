@@ -12,7 +12,8 @@ import (
 // StoreDir returns the directory of the store, or of its replica, in a data directory.
 func StoreDir(path string) string { return filepath.Join(path, "store") }
 
-// identityFiles are what a further directory needs beside a replica of the store to take the place of the first. The manifest is last.
+// identityFiles are what a further directory needs beside a replica of the store to take the place of the first. The
+// manifest is last.
 func identityFiles() []string {
 	return append(sharedFiles(), "node.key.copy", "node.key", "aureole.json.copy", "aureole.json")
 }
@@ -20,14 +21,16 @@ func identityFiles() []string {
 // StoreReplicas returns the directories that have or had a replica of the store; none if it has only one.
 func (d *Dir) StoreReplicas() []string { return d.manifest.StoreReplicas }
 
-// OtherStoreReplicas returns the other directories of StoreReplicas that still belong to this server. If this directory is not among them, it may
-// be a copy, and they are the original's.
+// OtherStoreReplicas returns the other directories of StoreReplicas that still belong to this server. If this directory
+// is not among them, it may be a copy, and they are the original's.
 func (d *Dir) OtherStoreReplicas() []string {
 	own, err := filepath.Abs(d.path)
 	if err != nil || !slices.Contains(d.StoreReplicas(), own) {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(d.StoreReplicas()), func(path string) bool { return path == own || d.checkReplicaDir(path) != nil })
+	return slices.DeleteFunc(slices.Clone(d.StoreReplicas()), func(path string) bool {
+		return path == own || d.checkReplicaDir(path) != nil
+	})
 }
 
 // setStoreReplicas records the directories that have a replica of the store.
@@ -46,7 +49,8 @@ func (d *Dir) checkReplicaDir(path string) error {
 	return nil
 }
 
-// checkNewReplicaDir returns an error if a replica of the store and the keys would replace files of somebody else in a directory.
+// checkNewReplicaDir returns an error if a replica of the store and the keys would replace files of somebody else in a
+// directory.
 func (d *Dir) checkNewReplicaDir(path string) error {
 	if _, err := ReadManifest(path); err == nil || slices.Contains(d.StoreReplicas(), path) {
 		return nil
@@ -85,7 +89,8 @@ func removeIdentity(path string) (err error) {
 	return err
 }
 
-// Home returns the directory that serves as the first one. That is a directory with another replica of the store if the first one is empty or cannot be read.
+// Home returns the directory that serves as the first one. That is a directory with another replica of the store if the
+// first one is empty or cannot be read.
 func Home(paths []string) string {
 	// A cluster may have been founded while the first directory was unmounted.
 	first, _ := ReadManifest(paths[0])
@@ -97,7 +102,8 @@ func Home(paths []string) string {
 		}
 	}
 	for i, path := range paths {
-		if m, err := ReadManifest(path); err == nil && (i == 0 || len(m.StoreReplicas) > 0) || errors.Is(err, ErrNewerSchema) {
+		if m, err := ReadManifest(path); err == nil && (i == 0 || len(m.StoreReplicas) > 0) ||
+			errors.Is(err, ErrNewerSchema) {
 			return path
 		}
 	}

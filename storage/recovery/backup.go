@@ -31,8 +31,8 @@ type Options struct {
 	Log  *slog.Logger
 
 	Program string // version of the program, for the manifest
-	// References calls visit for every blob that a row in a view of an index shard refers to. name identifies the object
-	// to which the blob belongs.
+	// References calls visit for every blob that a row in a view of an index shard refers to. name identifies the
+	// object to which the blob belongs.
 	References func(ctx context.Context, view kv.View, visit func(ref blobref.Ref, name string) error) error
 }
 
@@ -61,7 +61,9 @@ func Backup(ctx context.Context, repo *backup.Repository, s *Snapshot, o Options
 	defer func() { err = errors.Join(err, w.Close()) }()
 	if o.Keys == backup.KeysSealed && !o.NewPassphrase {
 		// With a mistyped passphrase the backup would be of no use, and nobody would notice before a restore.
-		id, err := CheckPassphrase(ctx, repo, o.Passphrase, func(m *backup.Manifest) bool { return m.Source == manifest.ID })
+		id, err := CheckPassphrase(ctx, repo, o.Passphrase, func(m *backup.Manifest) bool {
+			return m.Source == manifest.ID
+		})
 		if errors.Is(err, backup.ErrPassphrase) {
 			return nil, fmt.Errorf("%w %s", ErrOtherPassphrase, id)
 		}
@@ -107,9 +109,11 @@ func checkFile(ctx context.Context, path string) error {
 	return pebbledb.CheckTable(ctx, path)
 }
 
-// missing returns the names of objects whose bodies are not in the backup. It opens the snapshot's store, which must have
-// been copied before.
-func missing(ctx context.Context, dir string, devices []blobpool.Device, w *backup.Writer, o Options) (names []string, err error) {
+// missing returns the names of objects whose bodies are not in the backup. It opens the snapshot's store, which must
+// have been copied before.
+func missing(
+	ctx context.Context, dir string, devices []blobpool.Device, w *backup.Writer, o Options,
+) (names []string, err error) {
 	store, err := openStore(ctx, dir, o.Log)
 	if err != nil {
 		return nil, fmt.Errorf("the copy of the store does not open: %w", err)

@@ -69,7 +69,8 @@ func absent(err error) error {
 func (b *bucket) List(ctx context.Context, dir string, fn func(string, int64) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // stops the listing
-	for o := range b.client.ListObjects(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + dir + "/", Recursive: true}) {
+	for o := range b.client.ListObjects(ctx, b.name, minio.ListObjectsOptions{Prefix: b.prefix + dir + "/",
+		Recursive: true}) {
 		if o.Err != nil {
 			return o.Err
 		}
@@ -85,8 +86,8 @@ func (b *bucket) Delete(ctx context.Context, name string) error {
 	return b.client.RemoveObject(ctx, b.name, b.prefix+name, minio.RemoveObjectOptions{})
 }
 
-// The lock is an object that its owner rewrites at intervals. If it is no longer rewritten, or if its process is known to
-// have ended, another process may take the lock.
+// The lock is an object that its owner rewrites at intervals. If it is no longer rewritten, or if its process is known
+// to have ended, another process may take the lock.
 const (
 	lockName  = "lock"
 	lockRenew = 20 * time.Second
@@ -145,7 +146,8 @@ func (b *bucket) Lock(ctx context.Context) (context.Context, func() error, error
 			held, unlock := b.hold(ctx, me)
 			return held, unlock, nil
 		}
-		if status := minio.ToErrorResponse(err).StatusCode; status != http.StatusPreconditionFailed && status != http.StatusConflict {
+		if status := minio.ToErrorResponse(err).StatusCode; status != http.StatusPreconditionFailed &&
+			status != http.StatusConflict {
 			return nil, nil, fmt.Errorf("%s: %w", b, err)
 		}
 		if err := b.breakLock(ctx); err != nil {

@@ -68,9 +68,11 @@ func addKeys(w *backup.Writer, dataDir, method, passphrase string) error {
 	return nil
 }
 
-// CheckPassphrase checks a passphrase with the newest backup that match selects and that has sealed keys which can be read.
-// It returns the ID of that backup, or "" if there is none. A wrong passphrase is backup.ErrPassphrase.
-func CheckPassphrase(ctx context.Context, repo *backup.Repository, passphrase string, match func(*backup.Manifest) bool) (string, error) {
+// CheckPassphrase checks a passphrase with the newest backup that match selects and that has sealed keys which can be
+// read. It returns the ID of that backup, or "" if there is none. A wrong passphrase is backup.ErrPassphrase.
+func CheckPassphrase(
+	ctx context.Context, repo *backup.Repository, passphrase string, match func(*backup.Manifest) bool,
+) (string, error) {
 	all, err := repo.List(ctx)
 	if err != nil {
 		return "", err

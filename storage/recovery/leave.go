@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// LeaveCluster makes the stopped node of a directory a single server. If it is interrupted, it must be repeated: the log is
-// set aside first, so that the server cannot start as a node any more.
+// LeaveCluster makes the stopped node of a directory a single server. If it is interrupted, it must be repeated: the
+// log is set aside first, so that the server cannot start as a node any more.
 func LeaveCluster(ctx context.Context, dataDir string, log *slog.Logger) (err error) {
 	dir, err := datadir.OpenExisting(dataDir)
 	if err != nil {
@@ -28,7 +28,8 @@ func LeaveCluster(ctx context.Context, dataDir string, log *slog.Logger) (err er
 		return fmt.Errorf("%s has not served as a node of a cluster", dataDir)
 	}
 	if dir.Membership().ComputeOnly {
-		return fmt.Errorf("%s is the directory of a compute-only node, which has no records; recover a node that has the store", dataDir)
+		return fmt.Errorf("%s is the directory of a compute-only node, which has no records; "+
+			"recover a node that has the store", dataDir)
 	}
 	state, err := openStore(ctx, dir.Store(), log)
 	if err != nil {
@@ -64,7 +65,8 @@ func LeaveCluster(ctx context.Context, dataDir string, log *slog.Logger) (err er
 	return dir.SetMembership(nil)
 }
 
-// removeOthers leaves all nodes but one in the roster as removed. So they are refused if that one founds a cluster again.
+// removeOthers leaves all nodes but one in the roster as removed. So they are refused if that one founds a cluster
+// again.
 func removeOthers(ctx context.Context, state *local.Store, self string) error {
 	if r, err := cluster.ReadRoster(ctx, state); err != nil || len(r.Nodes) == 0 {
 		return err

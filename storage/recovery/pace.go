@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/backup"
 )
 
-// DefaultRate is how many bytes a second are read at most when nothing else is asked for: twice as many took 6 to 10 % of the requests on two cores.
+// DefaultRate is how many bytes a second are read at most when nothing else is asked for: twice as many took 6 to 10 %
+// of the requests on two cores.
 const DefaultRate = 32 << 20
 
 // Pace returns a function that limits throughput to perSecond bytes. 0 means no limit.
@@ -35,8 +36,8 @@ func Pace(perSecond int64) func(context.Context, int) error {
 	}
 }
 
-// Throttled returns a target that writes only a tenth of the time if the backup is on the same disk as the data, so that
-// the server can use the disk. How much it writes in that time depends on how fast and how busy the disk is.
+// Throttled returns a target that writes only a tenth of the time if the backup is on the same disk as the data, so
+// that the server can use the disk. How much it writes in that time depends on how fast and how busy the disk is.
 func Throttled(t backup.Target, place, data string) backup.Target {
 	if IsBucket(place) || diskOf(place) != diskOf(data) {
 		return t

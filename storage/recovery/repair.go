@@ -33,8 +33,8 @@ type RepairReport struct {
 	OtherStore error               // wraps datadir.ErrOtherStore if the store is not the one that was served last
 }
 
-// Repair checks and repairs the store of a stopped single server. The report is valid after an error too. Once records have
-// been lost, the server keeps blobs without a record, because those may be all that remains of an object.
+// Repair checks and repairs the store of a stopped single server. The report is valid after an error too. Once records
+// have been lost, the server keeps blobs without a record, because those may be all that remains of an object.
 func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairReport, err error) {
 	if err := checkReplicas(ctx, dir); err != nil {
 		return r, err
@@ -72,12 +72,14 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 func checkReplicas(ctx context.Context, dir *datadir.Dir) error {
 	newest, c := datadir.NewestReplicas(dir), local.Default("")
 	if !slices.Contains(newest, dir.Store()) {
-		return errors.New("the store has three replicas, and this one may be outdated; mount the other directories, or name one of them")
+		return errors.New("the store has three replicas, and this one may be outdated; mount the other directories, " +
+			"or name one of them")
 	}
 	c.MustExist = true
 	for _, other := range newest {
 		if other != dir.Store() && datadir.VerifyStore(ctx, c, other) == nil {
-			return fmt.Errorf("the replica of the store in %s is whole, and a start replaces those that are damaged", other)
+			return fmt.Errorf("the replica of the store in %s is whole, and a start replaces those that are damaged",
+				other)
 		}
 	}
 	return nil

@@ -44,7 +44,8 @@ type RestoreOptions struct {
 // Restore restores a backup to new data directories.
 func Restore(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o RestoreOptions) (err error) {
 	if !m.Complete() && !o.Incomplete {
-		return fmt.Errorf("%w: it has no body for %s; --incomplete restores the rest", ErrIncomplete, strings.Join(m.Missing[:min(len(m.Missing), 5)], ", "))
+		return fmt.Errorf("%w: it has no body for %s; --incomplete restores the rest", ErrIncomplete,
+			strings.Join(m.Missing[:min(len(m.Missing), 5)], ", "))
 	}
 	var manifest datadir.Manifest
 	if err := json.Unmarshal(m.Server, &manifest); err != nil || manifest.ID == "" {
@@ -73,7 +74,9 @@ func Restore(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o
 }
 
 // restoreKeys returns the keys. It is called before anything is written.
-func restoreKeys(ctx context.Context, repo *backup.Repository, m *backup.Manifest, o *RestoreOptions) (map[string][]byte, error) {
+func restoreKeys(
+	ctx context.Context, repo *backup.Repository, m *backup.Manifest, o *RestoreOptions,
+) (map[string][]byte, error) {
 	if o.NoKeys {
 		return nil, nil
 	}
@@ -104,7 +107,9 @@ func restoreKeys(ctx context.Context, repo *backup.Repository, m *backup.Manifes
 }
 
 // restoreDevices makes a device in each directory, replaces the ring's devices with them, and writes the blobs.
-func restoreDevices(ctx context.Context, repo *backup.Repository, m *backup.Manifest, region, dir string, o *RestoreOptions) (err error) {
+func restoreDevices(
+	ctx context.Context, repo *backup.Repository, m *backup.Manifest, region, dir string, o *RestoreOptions,
+) (err error) {
 	store, err := openStore(ctx, dir, o.Log)
 	if err != nil {
 		return fmt.Errorf("the restored store does not open: %w", err)
@@ -155,7 +160,9 @@ func restoreDevices(ctx context.Context, repo *backup.Repository, m *backup.Mani
 }
 
 // replaceDevices adds a device for each directory to the ring and removes the old devices, in one step.
-func replaceDevices(ctx context.Context, m *repair.Manager, node string, data []string) (ids []blobref.DeviceID, err error) {
+func replaceDevices(
+	ctx context.Context, m *repair.Manager, node string, data []string,
+) (ids []blobref.DeviceID, err error) {
 	_, err = m.Change(ctx, func(b *ring.Builder) error {
 		ids = nil // the function may be called several times
 		old := b.Devices()

@@ -26,8 +26,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Snapshot is the state of the server at one moment. It consists of directories on the server's machine, and on the other
-// nodes of its cluster.
+// Snapshot is the state of the server at one moment. It consists of directories on the server's machine, and on the
+// other nodes of its cluster.
 type Snapshot struct {
 	Taken      time.Time        `json:"taken"`
 	Store      string           `json:"store"` // directory with the files of the store
@@ -47,7 +47,8 @@ type SnapshotDevice struct {
 	Number  uint64 `json:"number,omitempty"`
 }
 
-// maxSnapshots is the number of snapshots that may exist at a time. Each keeps the data that was deleted since it was taken.
+// maxSnapshots is the number of snapshots that may exist at a time. Each keeps the data that was deleted since it was
+// taken.
 const maxSnapshots = 4
 
 // ErrTooManySnapshots means that a snapshot must be released before another is taken.
@@ -76,10 +77,12 @@ func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err
 	return s, func() { remove(); t.inUse.Add(-1) }, nil
 }
 
-// take takes a snapshot of a store and of the devices in its ring. Every blob that a record in the store refers to is in
-// the snapshot. It exists until release is called. The store's part is made in directory, which must be on the same file
-// system as the store.
-func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDir string) (s Snapshot, release func(), err error) {
+// take takes a snapshot of a store and of the devices in its ring. Every blob that a record in the store refers to is
+// in the snapshot. It exists until release is called. The store's part is made in directory, which must be on the same
+// file system as the store.
+func take(
+	ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDir string,
+) (s Snapshot, release func(), err error) {
 	var random [4]byte
 	rand.Read(random[:]) // never fails
 	name := time.Now().UTC().Format("20060102T150405Z-") + hex.EncodeToString(random[:])
@@ -142,7 +145,9 @@ func take(ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDi
 	for _, d := range pool.Ring().All() {
 		if h, m := remoteHolds[d.ID], roster.Find(d.Node); h != nil && m != nil {
 			if number, err := h.Snapshot(); err == nil {
-				others = append(others, SnapshotDevice{ID: uint16(d.ID), Node: m.ID, Address: m.Address, Number: number})
+				others = append(others, SnapshotDevice{
+					ID: uint16(d.ID), Node: m.ID, Address: m.Address, Number: number,
+				})
 			} else {
 				s.Down = append(s.Down, err.Error())
 			}
@@ -171,8 +176,8 @@ func checkpoint(ctx context.Context, store *cluster.Store, dir string) error {
 	return store.Engine().Pause(ctx, func() error { return errors.Join(os.RemoveAll(dir), store.Checkpoint(dir)) })
 }
 
-// openDevices opens the devices of a snapshot. It calls other nodes in the name of the server of o.DataDir, whose id is self.
-// The caller must call closeAll, also after an error.
+// openDevices opens the devices of a snapshot. It calls other nodes in the name of the server of o.DataDir, whose id is
+// self. The caller must call closeAll, also after an error.
 func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device, closeAll func() error, err error) {
 	var node *peer.Node
 	closeAll = func() (err error) {
@@ -210,10 +215,11 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 	return devices, closeAll, nil
 }
 
-// TakeStopped takes a snapshot of a stopped server. directory is its first data directory; the store knows the others. It
-// returns datadir.ErrInUse if the server is running.
+// TakeStopped takes a snapshot of a stopped server. directory is its first data directory; the store knows the others.
+// It returns datadir.ErrInUse if the server is running.
 func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snapshot, release func() error, err error) {
-	if _, err := datadir.ReadManifest(dataDir); err != nil { // before datadir.Open, which would make a directory if the name is mistyped
+	// before datadir.Open, which would make a directory if the name is mistyped
+	if _, err := datadir.ReadManifest(dataDir); err != nil {
 		return s, nil, err
 	}
 	var opened []func() error
@@ -238,7 +244,8 @@ func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snaps
 		return s, nil, fmt.Errorf("%w and may be behind the others; back up one that runs", datadir.ErrInCluster)
 	}
 	if !slices.Contains(datadir.NewestReplicas(dir), dir.Store()) {
-		return s, nil, errors.New("the store has three replicas, and this one may be outdated; back it up while the server runs")
+		return s, nil, errors.New("the store has three replicas, and this one may be outdated; " +
+			"back it up while the server runs")
 	}
 	if err := datadir.CheckOwner(dataDir); err != nil {
 		return s, nil, err
@@ -261,7 +268,8 @@ func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snaps
 			if uint16(d.ID) == own.ID {
 				d.Hint = dataDir // the directory may have moved since the last start
 			}
-			if err := datadir.ClaimDevice(d.Hint, datadir.Device{Region: dir.ID(), ID: uint16(d.ID)}, false); err != nil {
+			if err := datadir.ClaimDevice(d.Hint, datadir.Device{Region: dir.ID(), ID: uint16(d.ID)},
+				false); err != nil {
 				return nil, err
 			}
 			return blobpool.OpenLocal(ctx, blob.Options{Dir: datadir.DeviceDir(d.Hint), Device: d.ID, Logger: log})

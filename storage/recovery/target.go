@@ -87,7 +87,9 @@ func (a Access) client() (*minio.Client, error) {
 		}
 		transport.TLSClientConfig = &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}
 	}
-	c, err := minio.New(u.Host, &minio.Options{Creds: a.credentials(), Secure: u.Scheme == "https", Region: region, Transport: transport})
+	c, err := minio.New(u.Host, &minio.Options{
+		Creds: a.credentials(), Secure: u.Scheme == "https", Region: region, Transport: transport,
+	})
 	if err != nil {
 		return nil, fmt.Errorf("endpoint %s: %w", endpoint, err)
 	}

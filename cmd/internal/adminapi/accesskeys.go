@@ -18,7 +18,8 @@ import (
 
 // iam serves IAM's protocol. The account "-" means the first one.
 func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
-	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4*maxBody)) // a form has up to three bytes for one of a document
+	// a form has up to three bytes for one of a document
+	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4*maxBody))
 	if err != nil {
 		writeJSON(w, http.StatusBadRequest, failure{err.Error()})
 		return
@@ -34,7 +35,9 @@ func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
 }
 
 // performAsRoot performs a request of IAM's protocol as the root of an account. An empty account means the first one.
-func (h *handler) performAsRoot(ctx context.Context, account string, form []byte) (status int, response []byte, err error) {
+func (h *handler) performAsRoot(
+	ctx context.Context, account string, form []byte,
+) (status int, response []byte, err error) {
 	_, first := h.IAM.Root()
 	a, err := h.IAM.Account(ctx, cmp.Or(account, first.Principal.AccountID))
 	if err != nil {
@@ -74,7 +77,8 @@ type iamResult struct {
 func (c *Client) iam(ctx context.Context, account, action string, form url.Values) (iamResult, error) {
 	form.Set("Action", action)
 	form.Set("Version", "2010-05-08")
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"iam/"+url.PathEscape(account), strings.NewReader(form.Encode()))
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, base+"iam/"+url.PathEscape(account),
+		strings.NewReader(form.Encode()))
 	if err != nil {
 		return iamResult{}, err
 	}
@@ -120,8 +124,8 @@ func (c *Client) rootNamed(ctx context.Context, account, name string) (*Root, er
 	})
 }
 
-// CreateAccessKey creates another access key for a root. If both the account and the key are given, name may also be an IAM
-// user: IAM's own API cannot import a key, which a migration from another server needs.
+// CreateAccessKey creates another access key for a root. If both the account and the key are given, name may also be an
+// IAM user: IAM's own API cannot import a key, which a migration from another server needs.
 func (c *Client) CreateAccessKey(ctx context.Context, account, name string, n NewAccessKey) (AccessKey, error) {
 	form := url.Values{"AccessKeyId": {n.AccessKeyID}, "SecretAccessKey": {n.SecretAccessKey}}
 	switch root, err := c.rootNamed(ctx, account, name); {
@@ -165,7 +169,9 @@ func (c *Client) DeleteAccessKey(ctx context.Context, id string) error {
 }
 
 func (c *Client) changeAccessKey(ctx context.Context, id, action string, form url.Values) error {
-	root, err := c.findRoot(ctx, "the access key "+id, func(r *Root) bool { return slices.Contains(r.AccessKeyIDs, id) })
+	root, err := c.findRoot(ctx, "the access key "+id, func(r *Root) bool {
+		return slices.Contains(r.AccessKeyIDs, id)
+	})
 	if err != nil {
 		return err
 	}

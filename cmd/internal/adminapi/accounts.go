@@ -53,7 +53,8 @@ func (h *handler) createAccount(r *http.Request) (any, error) {
 		return nil, err
 	}
 	if _, err := h.IAM.Account(ctx, n.AccountID); err == nil {
-		return nil, errs.New(errs.Exists, "", "The account %s already exists; aws iam create-user adds a user to it.", n.AccountID)
+		return nil, errs.New(errs.Exists, "", "The account %s already exists; aws iam create-user adds a user to it.",
+			n.AccountID)
 	}
 	u, key, err := h.IAM.CreateUser(ctx, n.Name, iam.CreateUserOptions{
 		AccountID: n.AccountID, AccessKeyID: n.AccessKeyID, Secret: iam.NewSecret(n.SecretAccessKey),

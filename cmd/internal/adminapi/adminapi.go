@@ -1,5 +1,5 @@
-// Package adminapi is the server's interface for operators. Over TCP it serves health, metrics and profiles. Over a UNIX
-// socket it also serves the admin API, which the commands of the program use to control the server.
+// Package adminapi is the server's interface for operators. Over TCP it serves health, metrics and profiles. Over a
+// UNIX socket it also serves the admin API, which the commands of the program use to control the server.
 //
 //	GET    /healthz                            the process responds
 //	GET    /readyz                             requests can be served, with what is limited; otherwise 503 and the reasons
@@ -35,8 +35,8 @@
 //	POST   /admin/v1/tasks/{name}              run scrub, compact, gc or lifecycle now
 //
 // Nothing can be changed over TCP, and the server is protected from DNS rebinding, by which a web page could read the
-// responses. The size of bodies is limited. Every error is a JSON document with a message for the operator. Client calls
-// this API.
+// responses. The size of bodies is limited. Every error is a JSON document with a message for the operator. Client
+// calls this API.
 //
 // Only the operator may have access to the socket, because every client that connects may do everything.
 //
@@ -59,8 +59,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
-// Services are the parts of the server that the admin API calls. If one returns an *errs.E, the error's kind determines the
-// HTTP status.
+// Services are the parts of the server that the admin API calls. If one returns an *errs.E, the error's kind determines
+// the HTTP status.
 type Services struct {
 	IAM     *iam.Service
 	Keys    *kms.Service

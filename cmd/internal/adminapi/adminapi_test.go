@@ -28,7 +28,9 @@ func settings() adminapi.Config {
 }
 
 // listen returns a starting server, with a client and the URL of its listener. serve is ServeAPI or ServeStatus.
-func listen(t *testing.T, c adminapi.Config, serve func(*adminapi.Server, net.Listener)) (*adminapi.Server, *adminapi.Client, string) {
+func listen(
+	t *testing.T, c adminapi.Config, serve func(*adminapi.Server, net.Listener),
+) (*adminapi.Server, *adminapi.Client, string) {
 	t.Helper()
 	l := testutil.MustGet(net.Listen("tcp", "127.0.0.1:0"))(t)
 	s := adminapi.NewServer(c)
@@ -51,8 +53,9 @@ func serve(t *testing.T, c adminapi.Config, services adminapi.Services) (*admina
 	return client, url
 }
 
-// Over TCP nothing can be steered, and only who names the server by a name or an address of it is told anything: the example of a web page
-// that lets its own name lead to 127.0.0.1 (DNS rebinding), and the ways in which probes and Prometheus ask.
+// Over TCP nothing can be steered, and only who names the server by a name or an address of it is told anything: the
+// example of a web page that lets its own name lead to 127.0.0.1 (DNS rebinding), and the ways in which probes and
+// Prometheus ask.
 func TestStatusOverTCP(t *testing.T) {
 	c := settings()
 	c.Hosts = []string{"metrics.example.org"}
@@ -74,8 +77,10 @@ func TestStatusOverTCP(t *testing.T) {
 		return resp.StatusCode
 	}
 	for host, want := range map[string]int{
-		"evil.example": 421, "evil.example:9001": 421, "localhost.evil.example": 421, "127.0.0.1.evil.example": 421, "metrics.example.org.evil.example": 421,
-		"": 200, "localhost": 200, "LOCALHOST:9001": 200, "localhost.:9001": 200, "127.0.0.1": 200, "10.0.0.7:9001": 200, "[::1]:9001": 200, "[fd00::7]": 200,
+		"evil.example": 421, "evil.example:9001": 421, "localhost.evil.example": 421, "127.0.0.1.evil.example": 421,
+		"metrics.example.org.evil.example": 421,
+		"":                                 200, "localhost": 200, "LOCALHOST:9001": 200, "localhost.:9001": 200, "127.0.0.1": 200,
+		"10.0.0.7:9001": 200, "[::1]:9001": 200, "[fd00::7]": 200,
 		"metrics.example.org:9001": 200, "Metrics.Example.org": 200,
 	} {
 		for _, path := range []string{"/metrics", "/readyz"} {
@@ -115,7 +120,8 @@ func TestReadyzTellsTheReasons(t *testing.T) {
 	if err := json.Unmarshal([]byte(body), &response); err != nil {
 		t.Fatal(err)
 	}
-	if status != http.StatusServiceUnavailable || response.Ready || len(response.Reasons) != 1 || response.Reasons[0] != "no quorum" {
+	if status != http.StatusServiceUnavailable || response.Ready || len(response.Reasons) != 1 ||
+		response.Reasons[0] != "no quorum" {
 		t.Errorf("%d %s", status, body)
 	}
 }
@@ -126,7 +132,8 @@ func TestReadyzTellsTheLimits(t *testing.T) {
 	c.Limits = func() []string { return []string{"instances: no libvirt"} }
 	_, base := serve(t, c, adminapi.Services{})
 	status, body := get(t, base+"/readyz")
-	if want := `{"ready":true,"limits":["instances: no libvirt"]}`; status != http.StatusOK || strings.TrimSpace(body) != want {
+	if want := `{"ready":true,"limits":["instances: no libvirt"]}`; status != http.StatusOK ||
+		strings.TrimSpace(body) != want {
 		t.Errorf("%d %s, want %s", status, body, want)
 	}
 }

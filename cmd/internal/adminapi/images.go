@@ -38,8 +38,8 @@ type Image struct {
 	SizeGiB int    `json:"sizeGiB"`
 }
 
-// addImage handles a multipart body: first the description, then the parts of the image. Images are large, so the limits
-// for the size and the time of other bodies do not apply.
+// addImage handles a multipart body: first the description, then the parts of the image. Images are large, so the
+// limits for the size and the time of other bodies do not apply.
 func (h *handler) addImage(w http.ResponseWriter, r *http.Request) {
 	if err := http.NewResponseController(w).SetReadDeadline(time.Time{}); err != nil {
 		h.Logger.Debug("an image has limited time", "err", err)
@@ -90,8 +90,8 @@ func (h *handler) createImage(ctx context.Context, n NewImage, next func() (stri
 		}
 	}
 	spec := image.Spec{
-		Name: n.Name, Description: n.Description, Architecture: n.Architecture, BootMode: n.BootMode, Cmdline: n.Cmdline, Public: n.Public,
-		Alias: n.Alias, ENA: true,
+		Name: n.Name, Description: n.Description, Architecture: n.Architecture, BootMode: n.BootMode,
+		Cmdline: n.Cmdline, Public: n.Public, Alias: n.Alias, ENA: true,
 	}
 	if n.Location != "" {
 		img, err := h.Images.Register(ctx, who, spec, n.Location)
@@ -181,5 +181,6 @@ func (h *handler) warmImage(r *http.Request) (any, error) {
 
 // WarmImage enables fast launch and waits until the image is warm.
 func (c *Client) WarmImage(ctx context.Context, id, instanceType string) error {
-	return c.call(ctx, http.MethodPut, "images/"+url.PathEscape(id)+"/warm?type="+url.QueryEscape(instanceType), nil, nil)
+	return c.call(ctx, http.MethodPut, "images/"+url.PathEscape(id)+"/warm?type="+url.QueryEscape(instanceType), nil,
+		nil)
 }

@@ -50,7 +50,9 @@ func (h *handler) createKey(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	k, err := h.Keys.CreateKey(ctx, kms.NewKey{Account: account, Alias: n.Alias, Description: n.Description, Shared: n.AccountID == ""})
+	k, err := h.Keys.CreateKey(ctx, kms.NewKey{
+		Account: account, Alias: n.Alias, Description: n.Description, Shared: n.AccountID == "",
+	})
 	return adminKey(&k), err
 }
 
@@ -96,7 +98,8 @@ func (h *handler) changeKey(r *http.Request) (any, error) {
 func adminKey(k *kms.Key) Key {
 	return Key{
 		ID: k.ID, ARN: k.ARN, AccountID: k.Account, Aliases: slices.Clone(k.Aliases), Description: k.Description,
-		Managed: k.Managed, Shared: k.Shared, Enabled: k.Enabled, Created: k.Created, Rotated: k.Rotated, Versions: k.Versions,
+		Managed: k.Managed, Shared: k.Shared, Enabled: k.Enabled, Created: k.Created, Rotated: k.Rotated,
+		Versions: k.Versions,
 	}
 }
 

@@ -90,7 +90,8 @@ func (c *Client) SetQuota(ctx context.Context, q Quota) (out Quota, err error) {
 
 // Quota returns the quota of a bucket or an account.
 func (c *Client) Quota(ctx context.Context, bucket, account string) (q Quota, err error) {
-	return q, c.call(ctx, http.MethodGet, "quotas?bucket="+url.QueryEscape(bucket)+"&account="+url.QueryEscape(account), nil, &q)
+	return q, c.call(ctx, http.MethodGet, "quotas?bucket="+url.QueryEscape(bucket)+"&account="+url.QueryEscape(account),
+		nil, &q)
 }
 
 // ListQuotas returns all quotas.

@@ -9,14 +9,15 @@ import (
 	"strings"
 )
 
-// checkHost refuses requests whose Host header has an unknown name. This protects from DNS rebinding: a web page lets its
-// own host name resolve to an address that only the user's browser can reach, and then reads the responses. The Host
-// header still has the name of the page. IP addresses in the header are always allowed, so health checks by address need
-// no setting. /healthz is not checked, because it reveals nothing.
+// checkHost refuses requests whose Host header has an unknown name. This protects from DNS rebinding: a web page lets
+// its own host name resolve to an address that only the user's browser can reach, and then reads the responses. The
+// Host header still has the name of the page. IP addresses in the header are always allowed, so health checks by
+// address need no setting. /healthz is not checked, because it reveals nothing.
 func checkHost(names []string, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/healthz" && !knownHost(r.Host, names) {
-			writeJSON(w, http.StatusMisdirectedRequest, failure{fmt.Sprintf("this server is not known as %q; --admin-host adds a name", r.Host)})
+			writeJSON(w, http.StatusMisdirectedRequest,
+				failure{fmt.Sprintf("this server is not known as %q; --admin-host adds a name", r.Host)})
 			return
 		}
 		next.ServeHTTP(w, r)
@@ -28,7 +29,8 @@ func knownHost(host string, names []string) bool {
 		host = name
 	}
 	host = strings.ToLower(strings.TrimSuffix(host, "."))
-	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil || host == "" { // browsers always send a Host header
+	// browsers always send a Host header
+	if _, err := netip.ParseAddr(strings.Trim(host, "[]")); err == nil || host == "" {
 		return true
 	}
 	return host == "localhost" || strings.HasSuffix(host, ".localhost") ||

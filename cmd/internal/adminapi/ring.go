@@ -14,13 +14,14 @@ import (
 
 // Ring is the state of the ring.
 type Ring struct {
-	Version         uint64   `json:"version"`
-	Partitions      int      `json:"partitions"`
-	Replicas        int      `json:"replicas"` // the configured number
-	Width           int      `json:"width"`    // replicas per partition that the present devices allow
-	Quorum          int      `json:"quorum"`
-	Balance         float64  `json:"balance"`       // largest deviation of a device from its share, in percent
-	Dispersion      float64  `json:"dispersion"`    // partitions whose replicas are not spread as widely as possible, in percent
+	Version    uint64  `json:"version"`
+	Partitions int     `json:"partitions"`
+	Replicas   int     `json:"replicas"` // the configured number
+	Width      int     `json:"width"`    // replicas per partition that the present devices allow
+	Quorum     int     `json:"quorum"`
+	Balance    float64 `json:"balance"` // largest deviation of a device from its share, in percent
+	// partitions whose replicas are not spread as widely as possible, in percent
+	Dispersion      float64  `json:"dispersion"`
 	Overload        float64  `json:"overload"`      // how much more than its weight a device may get
 	PendingMoves    int      `json:"pendingMoves"`  // replicas that further steps are still to move
 	PendingReplicas int64    `json:"pendingCopies"` // blobs to copy; -1 until this version of the ring was checked
@@ -82,9 +83,9 @@ func (h *handler) describeRing(ctx context.Context) Ring {
 	rg := h.Devices.Manager.Ring()
 	rep := rg.Report()
 	r := Ring{
-		Version: rg.Version(), Partitions: rg.Partitions(), Replicas: rg.Replicas(), Width: rg.Width(), Quorum: rg.Quorum(),
-		Balance: rep.Balance, Dispersion: rep.Dispersion, Overload: rg.Overload(), PendingMoves: rep.Misplaced,
-		PendingReplicas: h.Cluster.PendingReplicas(ctx, rg.Version()),
+		Version: rg.Version(), Partitions: rg.Partitions(), Replicas: rg.Replicas(), Width: rg.Width(),
+		Quorum: rg.Quorum(), Balance: rep.Balance, Dispersion: rep.Dispersion, Overload: rg.Overload(),
+		PendingMoves: rep.Misplaced, PendingReplicas: h.Cluster.PendingReplicas(ctx, rg.Version()),
 	}
 	reports := make(map[blobref.DeviceID]ring.DeviceReport, len(rep.Devices))
 	for _, d := range rep.Devices {

@@ -81,8 +81,8 @@ func (s *Server) serve(next http.Handler, l net.Listener) {
 	s.serving.Go(func() { _ = h.Serve(l) }) // returns when Stop closes the server
 }
 
-// Stop closes the listeners. It cancels running requests and waits until their handlers have ended, because these use parts
-// that are closed next.
+// Stop closes the listeners. It cancels running requests and waits until their handlers have ended, because these use
+// parts that are closed next.
 func (s *Server) Stop() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

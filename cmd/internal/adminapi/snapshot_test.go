@@ -13,7 +13,8 @@ import (
 // TestSnapshotLastsAsLongAsItsReader: it is there while the client is, and goes when the client lets go or dies.
 func TestSnapshotLastsAsLongAsItsReader(t *testing.T) {
 	released := make(chan struct{})
-	c, _ := serve(t, settings(), adminapi.Services{TakeSnapshot: func(context.Context) (recovery.Snapshot, func(), error) {
+	c, _ := serve(t, settings(), adminapi.Services{TakeSnapshot: func(context.Context) (recovery.Snapshot, func(),
+		error) {
 		return recovery.Snapshot{Store: "/s", Partitions: 4}, func() { close(released) }, nil
 	}})
 	s, held, release, err := c.Snapshot(t.Context())
@@ -34,7 +35,8 @@ func TestSnapshotLastsAsLongAsItsReader(t *testing.T) {
 		t.Error("never released")
 	}
 
-	c, _ = serve(t, settings(), adminapi.Services{TakeSnapshot: func(context.Context) (recovery.Snapshot, func(), error) {
+	c, _ = serve(t, settings(), adminapi.Services{TakeSnapshot: func(context.Context) (recovery.Snapshot, func(),
+		error) {
 		return recovery.Snapshot{}, nil, errors.New("no")
 	}})
 	if _, _, _, err := c.Snapshot(t.Context()); err == nil {

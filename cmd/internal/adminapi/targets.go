@@ -12,17 +12,18 @@ import (
 
 // Target is a target of notifications or replicas. The secret can be set but not read.
 type Target struct {
-	Name      string    `json:"name"`
-	Kind      string    `json:"kind"`
-	URL       string    `json:"url"`
-	Subject   string    `json:"subject,omitempty"`
-	Stream    bool      `json:"stream,omitempty"`
-	Bucket    string    `json:"bucket,omitempty"`
-	Region    string    `json:"region,omitempty"`
-	AccessKey string    `json:"accessKey,omitempty"`
-	Secret    string    `json:"secret,omitempty"`
-	Accounts  []string  `json:"accounts,omitempty"` // accounts that may use it; "*" means all, and none means the operator's account
-	Created   time.Time `json:"created,omitzero"`
+	Name      string `json:"name"`
+	Kind      string `json:"kind"`
+	URL       string `json:"url"`
+	Subject   string `json:"subject,omitempty"`
+	Stream    bool   `json:"stream,omitempty"`
+	Bucket    string `json:"bucket,omitempty"`
+	Region    string `json:"region,omitempty"`
+	AccessKey string `json:"accessKey,omitempty"`
+	Secret    string `json:"secret,omitempty"`
+	// accounts that may use it; "*" means all, and none means the operator's account
+	Accounts []string  `json:"accounts,omitempty"`
+	Created  time.Time `json:"created,omitzero"`
 }
 
 func (h *handler) listTargets(r *http.Request) (any, error) {
@@ -31,8 +32,8 @@ func (h *handler) listTargets(r *http.Request) (any, error) {
 	out := make([]Target, 0, len(all))
 	for _, t := range all {
 		out = append(out, Target{
-			Name: t.Name, Kind: string(t.Kind), URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket, Region: t.Region,
-			AccessKey: t.AccessKey, Accounts: t.Accounts, Created: t.Created,
+			Name: t.Name, Kind: string(t.Kind), URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket,
+			Region: t.Region, AccessKey: t.AccessKey, Accounts: t.Accounts, Created: t.Created,
 		})
 	}
 	return out, err
@@ -49,8 +50,9 @@ func (h *handler) putTarget(r *http.Request) (any, error) {
 		t.Accounts = []string{root.Principal.AccountID}
 	}
 	return nil, h.Targets.Put(r.Context(), delivery.Target{
-		Name: t.Name, Kind: delivery.Kind(t.Kind), URL: t.URL, Subject: t.Subject, Stream: t.Stream, Bucket: t.Bucket, Region: t.Region,
-		AccessKey: t.AccessKey, Secret: iam.NewSecret(t.Secret), Accounts: t.Accounts,
+		Name: t.Name, Kind: delivery.Kind(t.Kind), URL: t.URL, Subject: t.Subject, Stream: t.Stream,
+		Bucket: t.Bucket, Region: t.Region, AccessKey: t.AccessKey, Secret: iam.NewSecret(t.Secret),
+		Accounts: t.Accounts,
 	})
 }
 

@@ -7,8 +7,8 @@ import (
 	"runtime/debug"
 )
 
-// version and commit are set by the linker (see the Makefile). They are empty in builds with "go install module@version",
-// which have the same information in their build info.
+// version and commit are set by the linker (see the Makefile). They are empty in builds with "go install
+// module@version", which have the same information in their build info.
 var version, commit string
 
 // Info is the version of a build.

@@ -16,7 +16,8 @@ func (p *program) admin() *cobra.Command {
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
 	addRemoteFlags(c)
-	c.AddCommand(p.adminMessage(), p.adminWhy(), p.adminAccount(), p.adminUser(), p.adminKMS(), p.adminQuota(), p.adminTarget(),
+	c.AddCommand(p.adminMessage(), p.adminWhy(), p.adminAccount(), p.adminUser(), p.adminKMS(), p.adminQuota(),
+		p.adminTarget(),
 		p.task("scrub", "Verify every stored replica now and repair what is damaged"),
 		p.task("compact", "Return the space of deleted objects now"),
 		p.task("gc", "Remove what deleted objects and broken uploads left behind now"),

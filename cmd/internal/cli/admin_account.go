@@ -22,7 +22,9 @@ func (p *program) adminAccount() *cobra.Command {
 		Args:  args(1, "NAME"),
 		RunE: func(c *cobra.Command, a []string) error {
 			root.Name = a[0]
-			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.CreateAccount(ctx, root) })
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				return cl.CreateAccount(ctx, root)
+			})
 		},
 	}
 	create.Flags().StringVar(&root.Email, "email", "", "e-mail `address` of the account")
@@ -31,7 +33,9 @@ func (p *program) adminAccount() *cobra.Command {
 		Short: "List all accounts",
 		Args:  args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.ListAccounts(ctx) })
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				return cl.ListAccounts(ctx)
+			})
 		},
 	}
 	c.AddCommand(create, list, p.setAccountMirror(),

@@ -10,13 +10,17 @@ import (
 
 // parent returns a command that only has subcommands.
 func parent(use, short string, below ...*cobra.Command) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, Args: args(0, ""), RunE: func(c *cobra.Command, _ []string) error { return c.Help() }}
+	c := &cobra.Command{
+		Use: use, Short: short, Args: args(0, ""), RunE: func(c *cobra.Command, _ []string) error { return c.Help() },
+	}
 	c.AddCommand(below...)
 	return c
 }
 
 // call returns a command that calls the admin API and prints the result, if there is one.
-func (p *program) call(use, short string, n int, names string, f func(ctx context.Context, cl *adminapi.Client, a []string) (any, error)) *cobra.Command {
+func (p *program) call(
+	use, short string, n int, names string, f func(ctx context.Context, cl *adminapi.Client, a []string) (any, error),
+) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Args: args(n, names),
 		RunE: func(c *cobra.Command, a []string) error {
@@ -39,15 +43,18 @@ func accountFlag(c *cobra.Command, account *string) *cobra.Command {
 // adminUser returns the command for the roots of accounts, which IAM's API can neither create nor give a first key.
 func (p *program) adminUser() *cobra.Command {
 	var n adminapi.NewAccount
-	create := p.call("create NAME", "Create an account with a root and an access key; the secret is printed only now", 1, "NAME",
+	create := p.call("create NAME", "Create an account with a root and an access key; the secret is printed only now",
+		1, "NAME",
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 			n.Name = a[0]
 			return cl.CreateAccount(ctx, n)
 		})
 	create.Flags().StringVar(&n.AccessKeyID, "access-key", "", "access key `id`; generated when not given")
-	create.Flags().Var(secretFlag{p.in, &n.SecretAccessKey}, "secret-key", "the key's `secret`, or - to read it from standard input; generated when not given")
+	create.Flags().Var(secretFlag{p.in, &n.SecretAccessKey}, "secret-key",
+		"the key's `secret`, or - to read it from standard input; generated when not given")
 	create.Flags().StringVar(&n.AccountID, "account", "", "12-digit `id` of the new account; generated when not given")
-	create.Flags().StringVar(&n.DisplayName, "display-name", "", "`name` of the account in owners and grants; the root's when not given")
+	create.Flags().StringVar(&n.DisplayName, "display-name", "",
+		"`name` of the account in owners and grants; the root's when not given")
 	create.Flags().StringVar(&n.Email, "email", "", "e-mail `address` of the account")
 	var account string
 	remove := p.call("delete NAME", "Delete the root of an account with its access keys", 1, "NAME",
@@ -62,7 +69,8 @@ func (p *program) adminUser() *cobra.Command {
 func (p *program) adminKey() *cobra.Command {
 	var account string
 	var k adminapi.NewAccessKey
-	create := accountFlag(p.call("create NAME", "Give a root another access key; the secret is printed only now", 1, "NAME",
+	create := accountFlag(p.call("create NAME", "Give a root another access key; the secret is printed only now", 1,
+		"NAME",
 		func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
 			return cl.CreateAccessKey(ctx, account, a[0], k)
 		}), &account)
@@ -71,9 +79,11 @@ func (p *program) adminKey() *cobra.Command {
 With --account, --access-key and --secret-key, NAME may also be an IAM user. This imports a key from another server, which
 aws iam create-access-key cannot do.`
 	create.Flags().StringVar(&k.AccessKeyID, "access-key", "", "its `id`; generated when not given")
-	create.Flags().Var(secretFlag{p.in, &k.SecretAccessKey}, "secret-key", "its `secret`, or - to read it from standard input; generated when not given")
+	create.Flags().Var(secretFlag{p.in, &k.SecretAccessKey}, "secret-key",
+		"its `secret`, or - to read it from standard input; generated when not given")
 	set := func(use, short string, active bool) *cobra.Command {
-		return p.call(use+" ID", short, 1, "ID", func(ctx context.Context, cl *adminapi.Client, a []string) (any, error) {
+		return p.call(use+" ID", short, 1, "ID", func(ctx context.Context, cl *adminapi.Client, a []string) (any,
+			error) {
 			return nil, cl.SetAccessKey(ctx, a[0], active)
 		})
 	}

@@ -21,19 +21,24 @@ func (p *program) adminKMS() *cobra.Command {
 		Short: "Create a key and print it",
 		Args:  args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.CreateKey(ctx, n) })
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				return cl.CreateKey(ctx, n)
+			})
 		},
 	}
 	create.Flags().StringVar(&n.Alias, "alias", "", "alias `name`, with or without alias/ in front")
 	create.Flags().StringVar(&n.Description, "description", "", "`text` for people")
-	create.Flags().StringVar(&n.AccountID, "account", "", "12-digit `id` of the only account that may use it; all accounts may when not given")
+	create.Flags().StringVar(&n.AccountID, "account", "",
+		"12-digit `id` of the only account that may use it; all accounts may when not given")
 	var account string
 	list := &cobra.Command{
 		Use:   "list-keys",
 		Short: "List keys; aureole/s3 is the store's own, for SSE-S3",
 		Args:  args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error {
-			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.ListKeys(ctx, account) })
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				return cl.ListKeys(ctx, account)
+			})
 		},
 	}
 	list.Flags().StringVar(&account, "account", "", "12-digit `id` of one account; all when not given")
@@ -53,10 +58,13 @@ func (p *program) changeKey(verb, short string) *cobra.Command {
 		Args:  args(1, "KEY"),
 		RunE: func(c *cobra.Command, a []string) error {
 			ch.Key = a[0]
-			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) { return cl.ChangeKey(ctx, ch) })
+			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {
+				return cl.ChangeKey(ctx, ch)
+			})
 		},
 	}
-	c.Flags().StringVar(&ch.AccountID, "account", "", "12-digit `id` of the account of an id or alias; the root's when not given")
+	c.Flags().StringVar(&ch.AccountID, "account", "",
+		"12-digit `id` of the account of an id or alias; the root's when not given")
 	return c
 }
 

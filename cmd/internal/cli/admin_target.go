@@ -21,11 +21,15 @@ func (p *program) adminTarget() *cobra.Command {
 		Use:   "put NAME",
 		Short: "Name a target, or change what a name stands for",
 		Long: "Name a target, or change what a name stands for.\n\n" +
-			"Notification configurations refer to it by an ARN that ends with its name: arn:aureole:KIND:::NAME or, for tools\n" +
-			"that know only Amazon's, arn:aws:sqs:REGION:ACCOUNT:NAME. Replication configurations refer to an s3 target by the\n" +
+			"Notification configurations refer to it by an ARN that ends with its name: arn:aureole:KIND:::NAME or, " +
+			"for tools\n" +
+			"that know only Amazon's, arn:aws:sqs:REGION:ACCOUNT:NAME. " +
+			"Replication configurations refer to an s3 target by the\n" +
 			"destination arn:aws:s3:::NAME.\n\n" +
-			"A target serves the buckets of the accounts that are named, or of the root account when none are. Where several\n" +
-			"accounts replicate to one target, the replicas of each lie below its id; only those of the account that had the\n" +
+			"A target serves the buckets of the accounts that are named, or of the root account when none are. " +
+			"Where several\n" +
+			"accounts replicate to one target, the replicas of each lie below its id; " +
+			"only those of the account that had the\n" +
 			"target for itself first have the keys of their originals.",
 		Args: args(1, "NAME"),
 		RunE: func(c *cobra.Command, a []string) error {
@@ -43,8 +47,10 @@ func (p *program) adminTarget() *cobra.Command {
 	f.StringVar(&t.Bucket, "bucket", "", "bucket that holds the replicas; `NAME` when not given")
 	f.StringVar(&t.Region, "region", "", "`region` to sign for; us-east-1 when not given")
 	f.StringVar(&t.AccessKey, "access-key", "", "access key `id`, or NATS user")
-	f.Var(secretFlag{p.in, &t.Secret}, "secret", "secret key, NATS password or token, or the bearer `token` of a webhook; - reads it from standard input")
-	f.StringSliceVar(&t.Accounts, "account", nil, "`id` of an account that may use it, several times or with commas; the root's when not given")
+	f.Var(secretFlag{p.in, &t.Secret}, "secret",
+		"secret key, NATS password or token, or the bearer `token` of a webhook; - reads it from standard input")
+	f.StringSliceVar(&t.Accounts, "account", nil,
+		"`id` of an account that may use it, several times or with commas; the root's when not given")
 	f.BoolVar(&all, "all-accounts", false, "every account may use it, those of later included")
 	put.MarkFlagsMutuallyExclusive("account", "all-accounts")
 	list := &cobra.Command{
@@ -60,7 +66,9 @@ func (p *program) adminTarget() *cobra.Command {
 		Short: "Forget a target; what waits for it is retried until it is named again or too old",
 		Args:  args(1, "NAME"),
 		RunE: func(c *cobra.Command, a []string) error {
-			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error { return cl.DeleteTarget(ctx, a[0]) })
+			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
+				return cl.DeleteTarget(ctx, a[0])
+			})
 		},
 	}
 	c.AddCommand(put, list, del)

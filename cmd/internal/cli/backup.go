@@ -39,22 +39,24 @@ type placeFlags struct {
 }
 
 func (f *placeFlags) define(c *cobra.Command, rate string) {
-	c.Flags().StringVar(&f.endpoint, "endpoint-url", "", "`URL` of the S3 service of s3://…; AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon's when not given")
+	c.Flags().StringVar(&f.endpoint, "endpoint-url", "",
+		"`URL` of the S3 service of s3://…; AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL or Amazon's when not given")
 	if rate != "" {
 		c.Flags().StringVar(&f.rate, "rate", rate, "`size` that is read a second at most; 0 for no limit")
 	}
 }
 
 func (f *placeFlags) definePassphrase(c *cobra.Command) {
-	c.Flags().StringVar(&f.passphrase, "passphrase-file", "", "`file` with the passphrase that seals the keys ("+passphraseEnv+")")
+	c.Flags().StringVar(&f.passphrase, "passphrase-file", "",
+		"`file` with the passphrase that seals the keys ("+passphraseEnv+")")
 }
 
 func (p *program) access(f *placeFlags) recovery.Access {
 	return recovery.Access{Endpoint: f.endpoint, Env: p.getenv}
 }
 
-// getenv returns a variable of the environment that the program was given. If there are several of the same name, the last
-// one counts.
+// getenv returns a variable of the environment that the program was given. If there are several of the same name, the
+// last one counts.
 func (p *program) getenv(name string) string {
 	for _, e := range slices.Backward(p.environ) {
 		if v, ok := strings.CutPrefix(e, name+"="); ok {
@@ -120,10 +122,13 @@ or they are left out (--keys none; keep node.key elsewhere, no restore is of use
 	}
 	addRemoteFlags(c)
 	f.define(c, "")
-	c.Flags().StringVar(&f.rate, "rate", autoRate, "`size` that is read a second at most, 0 for no limit; auto is 32MiB, and a tenth of the disk's time where backups lie on the disk of the data")
+	c.Flags().StringVar(&f.rate, "rate", autoRate,
+		"`size` that is read a second at most, 0 for no limit; auto is 32MiB, "+
+			"and a tenth of the disk's time where backups lie on the disk of the data")
 	f.definePassphrase(c)
 	c.Flags().StringVar(&keys, "keys", backup.KeysSealed, "what becomes of the `keys`: sealed, none or clear")
-	c.Flags().BoolVar(&newPassphrase, "new-passphrase", false, "seal the keys by another passphrase than that of earlier backups, which keep theirs")
+	c.Flags().BoolVar(&newPassphrase, "new-passphrase", false,
+		"seal the keys by another passphrase than that of earlier backups, which keep theirs")
 	c.RunE = func(c *cobra.Command, a []string) error {
 		o, err := p.backupOptions(c, &f, keys)
 		if err != nil {
@@ -160,9 +165,11 @@ or they are left out (--keys none; keep node.key elsewhere, no restore is of use
 		if err = errors.Join(err, release()); err != nil {
 			return err
 		}
-		fmt.Fprintf(p.out, "%s: %d bodies, %s, of which %s are new; keys: %s\n", m.ID(), m.Blobs, bytesText(m.Bytes), bytesText(m.NewBytes), m.Keys.Method)
+		fmt.Fprintf(p.out, "%s: %d bodies, %s, of which %s are new; keys: %s\n", m.ID(), m.Blobs, bytesText(m.Bytes),
+			bytesText(m.NewBytes), m.Keys.Method)
 		if !m.Complete() {
-			return fmt.Errorf("the backup was kept without the bodies of these objects, which no device could read: %s (%s)",
+			return fmt.Errorf("the backup was kept without the bodies of these objects, "+
+				"which no device could read: %s (%s)",
 				someOf(m.Missing), strings.Join(append(s.Down, "see aureole admin scrub"), "; "))
 		}
 		return nil
@@ -195,7 +202,9 @@ func (p *program) backupOptions(c *cobra.Command, f *placeFlags, keys string) (o
 
 // objectBlobs implements recovery.Options.References.
 func objectBlobs(ctx context.Context, view kv.View, visit func(blobref.Ref, string) error) error {
-	return collector.References(ctx, view, func(r collector.Reference) error { return visit(r.Ref, r.Bucket+"/"+r.Key) })
+	return collector.References(ctx, view, func(r collector.Reference) error {
+		return visit(r.Ref, r.Bucket+"/"+r.Key)
+	})
 }
 
 // quiet returns a logger for packages of the server that a command uses.
@@ -203,9 +212,11 @@ func (p *program) quiet() *slog.Logger {
 	return slog.New(slog.NewTextHandler(p.err, &slog.HandlerOptions{Level: slog.LevelError}))
 }
 
-// snapshot takes a snapshot through the running server, or of its directories if no server runs. The returned context is
-// cancelled if the snapshot ends early.
-func (p *program) snapshot(ctx context.Context, c *cobra.Command, o recovery.Options) (recovery.Snapshot, context.Context, func() error, error) {
+// snapshot takes a snapshot through the running server, or of its directories if no server runs. The returned context
+// is cancelled if the snapshot ends early.
+func (p *program) snapshot(
+	ctx context.Context, c *cobra.Command, o recovery.Options,
+) (recovery.Snapshot, context.Context, func() error, error) {
 	s, release, err := recovery.TakeStopped(ctx, o.DataDir, o.Log)
 	if !errors.Is(err, datadir.ErrInUse) {
 		return s, ctx, release, err
@@ -218,14 +229,15 @@ func (p *program) snapshot(ctx context.Context, c *cobra.Command, o recovery.Opt
 	return s, held, func() error { done(); return nil }, err
 }
 
-// notItself refuses a backup to a bucket on the server that is being backed up, because it would be lost together with the
-// server. This happens easily after "aureole env", which sets the endpoint for the shell.
+// notItself refuses a backup to a bucket on the server that is being backed up, because it would be lost together with
+// the server. This happens easily after "aureole env", which sets the endpoint for the shell.
 func (p *program) notItself(dataPath, endpoint string) error {
 	s, err := datadir.ReadServer(dataPath)
 	if err != nil || strings.TrimSuffix(endpoint, "/") != s.Endpoint {
 		return nil
 	}
-	return fmt.Errorf("%w: the bucket lies on the server that is backed up; name another one's --endpoint-url", errUsage)
+	return fmt.Errorf("%w: the bucket lies on the server that is backed up; name another one's --endpoint-url",
+		errUsage)
 }
 
 func someOf(names []string) string {
@@ -239,7 +251,10 @@ func someOf(names []string) string {
 func (p *program) backupList() *cobra.Command {
 	var f placeFlags
 	var asJSON bool
-	c := &cobra.Command{Use: "list DIRECTORY|s3://BUCKET/PREFIX", Short: "List backups, oldest first", Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX")}
+	c := &cobra.Command{
+		Use: "list DIRECTORY|s3://BUCKET/PREFIX", Short: "List backups, oldest first",
+		Args: args(1, "DIRECTORY|s3://BUCKET/PREFIX"),
+	}
 	f.define(c, "")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	c.RunE = func(c *cobra.Command, a []string) error {
@@ -259,7 +274,8 @@ func (p *program) backupList() *cobra.Command {
 		t := tabwriter.NewWriter(p.out, 0, 8, 2, ' ', 0)
 		fmt.Fprintln(t, "ID\tTIME\tBODIES\tSIZE\tNEW\tKEYS\tSTATE")
 		for _, l := range listed(all) {
-			fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", l.ID, l.Time.Local().Format(time.DateTime), l.Bodies, bytesText(l.Bytes), bytesText(l.NewBytes), l.Keys, l.State)
+			fmt.Fprintf(t, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n", l.ID, l.Time.Local().Format(time.DateTime), l.Bodies,
+				bytesText(l.Bytes), bytesText(l.NewBytes), l.Keys, l.State)
 		}
 		return t.Flush()
 	}
@@ -302,7 +318,8 @@ func (p *program) backupVerify() *cobra.Command {
 		Args:  atMost(2, "DIRECTORY|s3://BUCKET/PREFIX [ID]"),
 	}
 	f.define(c, "0")
-	c.Flags().StringVar(&f.passphrase, "passphrase-file", "", "`file` with a passphrase to try on the keys of the newest of them ("+passphraseEnv+")")
+	c.Flags().StringVar(&f.passphrase, "passphrase-file", "",
+		"`file` with a passphrase to try on the keys of the newest of them ("+passphraseEnv+")")
 	c.RunE = func(c *cobra.Command, a []string) error {
 		passphrase, err := p.readPassphrase(&f)
 		if err != nil {
@@ -326,14 +343,18 @@ func (p *program) backupVerify() *cobra.Command {
 		for _, d := range r.Damage {
 			fmt.Fprintln(p.out, d)
 		}
-		fmt.Fprintf(p.out, "%d backups, %d files, %s: %d damaged\n", r.Backups, r.Files, bytesText(r.Bytes), len(r.Damage))
+		fmt.Fprintf(p.out, "%d backups, %d files, %s: %d damaged\n", r.Backups, r.Files, bytesText(r.Bytes),
+			len(r.Damage))
 		if len(r.Damage) > 0 {
-			return fmt.Errorf("%w: remove the damaged files and back up again: what the server still has is written again", backup.ErrDamaged)
+			return fmt.Errorf("%w: remove the damaged files and back up again: "+
+				"what the server still has is written again", backup.ErrDamaged)
 		}
 		if passphrase == "" {
 			return nil
 		}
-		sealed, err := recovery.CheckPassphrase(ctx, repo, passphrase, func(m *backup.Manifest) bool { return strings.HasPrefix(m.ID(), id) })
+		sealed, err := recovery.CheckPassphrase(ctx, repo, passphrase, func(m *backup.Manifest) bool {
+			return strings.HasPrefix(m.ID(), id)
+		})
 		if err != nil {
 			return fmt.Errorf("%w %s", err, sealed)
 		}
@@ -382,8 +403,8 @@ func (p *program) backupPrune() *cobra.Command {
 	return c
 }
 
-// stays returns a function that reports whether a backup is kept. If ids has one id, all backups except that one are kept,
-// and otherwise the newest ones, keep in number.
+// stays returns a function that reports whether a backup is kept. If ids has one id, all backups except that one are
+// kept, and otherwise the newest ones, keep in number.
 func stays(ctx context.Context, repo *backup.Repository, keep int, ids []string) (func(backup.Listed) bool, error) {
 	all, err := repo.List(ctx)
 	if err != nil {

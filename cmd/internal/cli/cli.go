@@ -1,5 +1,5 @@
-// Package cli implements the commands of the program. It parses the command line, calls the code that does the work, and
-// prints the result.
+// Package cli implements the commands of the program. It parses the command line, calls the code that does the work,
+// and prints the result.
 //
 // Only results are written to standard output. An error is one line on standard error that says what to do. The exit
 // status tells the class of the error (see the constants).
@@ -72,15 +72,16 @@ func Main(args, environ []string, in, out, stderr *os.File) int {
 
 func (p *program) root() *cobra.Command {
 	root := &cobra.Command{
-		Use:           "aureole",
-		Short:         "Your own AWS region in one process",
-		Long:          "Aureole serves S3 from plain directories and EC2 from virtual machines of this host, by the protocols of AWS.",
+		Use:   "aureole",
+		Short: "Your own AWS region in one process",
+		Long: "Aureole serves S3 from plain directories and EC2 from virtual machines of this host, " +
+			"by the protocols of AWS.",
 		SilenceUsage:  true,
 		SilenceErrors: true,
 		Args:          args(0, ""),
 	}
-	// Not cobra's own flag with SetVersionTemplate: once text/template is linked, the linker keeps every exported method of
-	// every type, which makes the program much larger.
+	// Not cobra's own flag with SetVersionTemplate: once text/template is linked, the linker keeps every exported
+	// method of every type, which makes the program much larger.
 	version := root.Flags().BoolP("version", "v", false, "print the version")
 	root.RunE = func(c *cobra.Command, _ []string) error {
 		if !*version {
@@ -92,7 +93,8 @@ func (p *program) root() *cobra.Command {
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w: %w; see %s --help", errUsage, err, c.CommandPath())
 	})
-	root.AddCommand(p.serve(), p.env(), p.ring(), p.cluster(), p.admin(), p.image(), p.repair(), p.backup(), p.restore(), p.version(), p.fence())
+	root.AddCommand(p.serve(), p.env(), p.ring(), p.cluster(), p.admin(), p.image(), p.repair(), p.backup(),
+		p.restore(), p.version(), p.fence())
 	return root
 }
 
@@ -115,8 +117,8 @@ func args(n int, names string) cobra.PositionalArgs {
 	}
 }
 
-// unknownCommand returns the error for an unknown command. It names the most similar command and says how to list all of
-// them.
+// unknownCommand returns the error for an unknown command. It names the most similar command and says how to list all
+// of them.
 func unknownCommand(c *cobra.Command, name string) error {
 	const far = 2 // maximum edit distance
 	c.SuggestionsMinimumDistance = far
@@ -132,7 +134,8 @@ func status(err error) int {
 		return ExitForced
 	case errors.Is(err, datadir.ErrInUse):
 		return ExitInUse
-	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, datadir.ErrForeign), errors.Is(err, backup.ErrNewerFormat),
+	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, datadir.ErrForeign),
+		errors.Is(err, backup.ErrNewerFormat),
 		errors.Is(err, cluster.ErrNewerVersion):
 		return ExitSchema
 	case errors.Is(err, errUsage), errors.Is(err, config.ErrInvalid):
@@ -147,13 +150,15 @@ func hintFor(err error) string {
 	var name *net.DNSError
 	switch {
 	case errors.Is(err, backup.ErrFull):
-		return "Remove old backups by aureole backup prune, or name another place; what was written is used by the next try."
+		return "Remove old backups by aureole backup prune, or name another place; " +
+			"what was written is used by the next try."
 	case errors.Is(err, datadir.ErrInUse):
 		return "Stop the other server, or give this one its own --data directory."
 	case errors.Is(err, recovery.ErrUnrepairable):
 		return "Restore a backup by \"aureole restore\". Nothing was removed."
 	case errors.Is(err, local.ErrDamaged), errors.Is(err, local.ErrEmpty), errors.Is(err, datadir.ErrOtherStore):
-		return "No data was removed. Run \"aureole repair DIR\" on the data directory to see what can be saved, or restore a backup by \"aureole restore\"."
+		return "No data was removed. Run \"aureole repair DIR\" on the data directory to see what can be saved, " +
+			"or restore a backup by \"aureole restore\"."
 	case errors.Is(err, datadir.ErrNewerSchema), errors.Is(err, backup.ErrNewerFormat):
 		return "Use the newer version of the program; nothing was changed."
 	case errors.Is(err, syscall.EADDRINUSE):
@@ -165,13 +170,15 @@ func hintFor(err error) string {
 	case errors.As(err, &network) && network.Net == "tcp" && errors.Is(err, fs.ErrPermission):
 		return "Ports below 1024 are for root and CAP_NET_BIND_SERVICE; choose another address by --listen."
 	case errors.Is(err, fs.ErrPermission):
-		return fmt.Sprintf("This runs as user %d; run it as the user that owns the directory, or name another one by --data.", os.Geteuid())
+		return fmt.Sprintf("This runs as user %d; run it as the user that owns the directory, "+
+			"or name another one by --data.", os.Geteuid())
 	case errors.Is(err, syscall.ENOTDIR):
 		return "A data directory is a directory; name one by --data."
 	case errors.Is(err, syscall.EROFS):
 		return "The file system is mounted read-only; name a directory on another one by --data."
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, kv.ErrNoSpace), errors.Is(err, blob.ErrNoSpace):
-		return "Free space on the device of the data directory, or name a directory on another one by --data; 256 MiB are kept back for deletes."
+		return "Free space on the device of the data directory, or name a directory on another one by --data; " +
+			"256 MiB are kept back for deletes."
 	}
 	return ""
 }

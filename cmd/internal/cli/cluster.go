@@ -26,16 +26,19 @@ func (p *program) cluster() *cobra.Command {
 	addRemoteFlags(c)
 	var force, instancesOnly bool
 	change := func(verb, short string) *cobra.Command {
-		return &cobra.Command{Use: verb + " NODE", Short: short, Args: args(1, "NODE"), RunE: func(c *cobra.Command, a []string) error {
-			return p.changeNode(c, cluster.Change{Verb: verb, Node: a[0], Force: force, InstancesOnly: instancesOnly})
-		}}
+		return &cobra.Command{Use: verb + " NODE", Short: short, Args: args(1, "NODE"),
+			RunE: func(c *cobra.Command, a []string) error {
+				return p.changeNode(c, cluster.Change{Verb: verb, Node: a[0], Force: force, InstancesOnly: instancesOnly})
+			}}
 	}
 	remove := change("remove", "Forget a node that is drained or lost")
 	remove.Flags().BoolVar(&force, "force", false, "the node does not respond and is lost for good")
 	drain := change("drain", "Move the instances, the votes and the blobs of a node to the others")
-	drain.Flags().BoolVar(&instancesOnly, "instances-only", false, "move only instances and volumes, as before a reboot")
+	drain.Flags().BoolVar(&instancesOnly, "instances-only", false,
+		"move only instances and volumes, as before a reboot")
 	plan := &cobra.Command{
-		Use: "plan drain|remove|promote NODE", Short: "Show what a change would move, and change nothing", Args: args(2, "VERB NODE"),
+		Use: "plan drain|remove|promote NODE", Short: "Show what a change would move, and change nothing",
+		Args: args(2, "VERB NODE"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.changeNode(c, cluster.Change{Verb: a[0], Node: a[1], Plan: true})
 		},
@@ -46,7 +49,8 @@ func (p *program) cluster() *cobra.Command {
 		RunE: func(c *cobra.Command, _ []string) error { return p.changeNode(c, joining) },
 	}
 	join.Flags().StringVar(&joining.Zone, "zone", "", "its --node-zone")
-	join.Flags().Float64Var(&joining.Weight, "weight", 0, "size of its disk in `GiB`; that of the largest device if not given")
+	join.Flags().Float64Var(&joining.Weight, "weight", 0,
+		"size of its disk in `GiB`; that of the largest device if not given")
 	plan.AddCommand(join)
 	c.AddCommand(p.clusterToken(), p.clusterStatus(), plan, remove, p.clusterRecover(),
 		drain, change("cordon", "Give a host no further instances"),
@@ -78,7 +82,8 @@ A server that is alone begins to listen for nodes, until it is restarted. It bec
 		}
 		fmt.Fprintln(p.out, in.Token)
 		if isTerminal(p.err) {
-			fmt.Fprintf(p.err, "\nWithin %v, on one server that reaches %s: aureole serve --join TOKEN\n", in.Valid, in.Address)
+			fmt.Fprintf(p.err, "\nWithin %v, on one server that reaches %s: aureole serve --join TOKEN\n", in.Valid,
+				in.Address)
 		}
 		return nil
 	}
@@ -135,7 +140,8 @@ func printCluster(w io.Writer, c cluster.Status) {
 			m.State += ", compute-only"
 			storing--
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%v\t%d\t%s\t%s\n", m.Name, m.Address, m.State, m.Votes, m.Leads, m.Devices, m.Blobs, m.Version, health)
+		fmt.Fprintf(t, "%s\t%s\t%s\t%d\t%d\t%v\t%d\t%s\t%s\n", m.Name, m.Address, m.State, m.Votes, m.Leads, m.Devices,
+			m.Blobs, m.Version, health)
 	}
 	_ = t.Flush()
 	printHosts(w, c.Hosts)
@@ -145,17 +151,22 @@ func printCluster(w io.Writer, c cluster.Status) {
 	case c.Problem != "":
 		fmt.Fprintf(w, "This node serves no requests: %s\n", c.Problem)
 	case unreachable:
-		fmt.Fprintln(w, "Stop no further node. Start the node that is unreachable, or if it is lost: aureole cluster remove --force NODE")
+		fmt.Fprintln(w, "Stop no further node. Start the node that is unreachable, or if it is lost: "+
+			"aureole cluster remove --force NODE")
 	case storing == 1:
-		fmt.Fprintln(w, "One node has all data, and requests fail while that node is unreachable. Join two more without --compute-only to change that.")
+		fmt.Fprintln(w, "One node has all data, and requests fail while that node is unreachable. "+
+			"Join two more without --compute-only to change that.")
 	case c.PendingReplicas < 0:
 		fmt.Fprintln(w, "Stop no node yet: the replicas of blobs are being checked and completed.")
 	case c.PendingVotes > 0 || c.PendingReplicas > 0:
-		fmt.Fprintf(w, "Stop no node yet: %d votes and %d replicas of blobs are still to move.\n", c.PendingVotes, c.PendingReplicas)
+		fmt.Fprintf(w, "Stop no node yet: %d votes and %d replicas of blobs are still to move.\n", c.PendingVotes,
+			c.PendingReplicas)
 	case c.Exposed > 0:
-		fmt.Fprintf(w, "Stop no node: %d partitions have all replicas on one node. If that lasts, check replicas and zones in \"aureole ring\".\n", c.Exposed)
+		fmt.Fprintf(w, "Stop no node: %d partitions have all replicas on one node. If that lasts, "+
+			"check replicas and zones in \"aureole ring\".\n", c.Exposed)
 	case c.Tolerates == 0:
-		fmt.Fprintln(w, "Requests fail while any node is unreachable. It takes three active nodes and three replicas to go on without one.")
+		fmt.Fprintln(w, "Requests fail while any node is unreachable. "+
+			"It takes three active nodes and three replicas to go on without one.")
 	default:
 		fmt.Fprintln(w, "Any one node may fail.")
 	}
@@ -175,7 +186,8 @@ func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 		fmt.Fprintf(p.out, "%s has %d instances and %d volumes.\n", change.Node, plan.Instances, plan.Volumes)
 	}
 	if !change.HostOnly() {
-		fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, about %d MiB.\nAfterwards: %d voters, and %d replicas of each blob.\n",
+		fmt.Fprintf(p.out, "%s %s: %d shards get other voters; %d replicas of partitions move, "+
+			"about %d MiB.\nAfterwards: %d voters, and %d replicas of each blob.\n",
 			change.Verb, change.Node, plan.Shards, plan.Moves, plan.Bytes>>20, plan.Voters, plan.Replicas)
 	}
 	if change.Plan {
@@ -203,7 +215,8 @@ that had no replica here are lost. The other nodes can never come back; new ones
 			return err
 		}
 		if !*accept {
-			return fmt.Errorf("%w: this gives up all other nodes for good; read %s --help, then add --accept-loss", errUsage, c.CommandPath())
+			return fmt.Errorf("%w: this gives up all other nodes for good; read %s --help, then add --accept-loss",
+				errUsage, c.CommandPath())
 		}
 		if err := recovery.LeaveCluster(c.Context(), dataPath, newLogger(p.err, cfg)); err != nil {
 			return err

@@ -41,7 +41,8 @@ variable (Debian 12 has 2.9), so for shells the lines also define a function "aw
 		}
 		keys, err := readCredentials(datadir.CredentialsFile(dir))
 		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%s holds no credentials; start a server on it first, or name its directory by --data", dir)
+			return fmt.Errorf("%s holds no credentials; start a server on it first, or name its directory by --data",
+				dir)
 		}
 		if err != nil {
 			return err
@@ -148,7 +149,8 @@ func writeEnv(w io.Writer, shell string, keys credentials, s datadir.Server) err
 			fmt.Fprintf(&b, "export %s=%s\n", v[0], quote(v[1], `'\''`))
 		}
 		// AWS tools would combine an old session token or a per-service endpoint with the new settings.
-		b.WriteString("unset AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_ENDPOINT_URL_S3 AWS_ENDPOINT_URL_EC2 AWS_ENDPOINT_URL_STS AWS_ENDPOINT_URL_IAM " +
+		b.WriteString("unset AWS_SESSION_TOKEN AWS_SECURITY_TOKEN AWS_ENDPOINT_URL_S3 AWS_ENDPOINT_URL_EC2 " +
+			"AWS_ENDPOINT_URL_STS AWS_ENDPOINT_URL_IAM " +
 			"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS\n")
 		if s.CABundle == "" {
 			b.WriteString("unset AWS_CA_BUNDLE\n")
@@ -158,7 +160,8 @@ func writeEnv(w io.Writer, shell string, keys credentials, s datadir.Server) err
 		for _, v := range vars {
 			fmt.Fprintf(&b, "set -gx %s %s\n", v[0], quote(strings.ReplaceAll(v[1], `\`, `\\`), `\'`))
 		}
-		b.WriteString("set -e AWS_SESSION_TOKEN; set -e AWS_SECURITY_TOKEN; set -e AWS_ENDPOINT_URL_S3; set -e AWS_ENDPOINT_URL_EC2; " +
+		b.WriteString("set -e AWS_SESSION_TOKEN; set -e AWS_SECURITY_TOKEN; set -e AWS_ENDPOINT_URL_S3; " +
+			"set -e AWS_ENDPOINT_URL_EC2; " +
 			"set -e AWS_ENDPOINT_URL_STS; set -e AWS_ENDPOINT_URL_IAM; set -e AWS_IGNORE_CONFIGURED_ENDPOINT_URLS\n")
 		b.WriteString("function aws; command aws --endpoint-url $AWS_ENDPOINT_URL $argv; end\n")
 	case "dotenv":

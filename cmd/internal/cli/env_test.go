@@ -15,7 +15,8 @@ import (
 
 // Whatever is in a secret, a shell must see just that.
 func TestEnvSurvivesTheShell(t *testing.T) {
-	for _, secret := range []string{"plain", "it's", `a"b`, "$HOME", "`id`", `back\slash`, "a b", "*", "!x", "#x", "a/b+c=="} {
+	for _, secret := range []string{"plain", "it's", `a"b`, "$HOME", "`id`", `back\slash`, "a b", "*", "!x", "#x",
+		"a/b+c=="} {
 		var lines bytes.Buffer
 		err := writeEnv(&lines, "sh", credentials{"AK", secret}, datadir.Server{Endpoint: "http://h:1", Region: "r"})
 		if err != nil {
@@ -30,11 +31,14 @@ func TestEnvSurvivesTheShell(t *testing.T) {
 
 func TestEnvForgetsWhatWouldGetInTheWay(t *testing.T) {
 	var lines bytes.Buffer
-	if err := writeEnv(&lines, "sh", credentials{"AK", "SK"}, datadir.Server{Endpoint: "http://h:1", Region: "r"}); err != nil {
+	if err := writeEnv(&lines, "sh", credentials{"AK", "SK"},
+		datadir.Server{Endpoint: "http://h:1", Region: "r"}); err != nil {
 		t.Fatal(err)
 	}
-	cmd := exec.Command("sh", "-c", lines.String()+`echo "[$AWS_SESSION_TOKEN$AWS_CA_BUNDLE$AWS_ENDPOINT_URL_S3$AWS_ENDPOINT_URL_EC2$AWS_ENDPOINT_URL_STS$AWS_ENDPOINT_URL_IAM]"`)
-	cmd.Env = append(os.Environ(), "AWS_SESSION_TOKEN=old", "AWS_CA_BUNDLE=/old", "AWS_ENDPOINT_URL_S3=http://old", "AWS_ENDPOINT_URL_EC2=http://old",
+	cmd := exec.Command("sh", "-c",
+		lines.String()+`echo "[$AWS_SESSION_TOKEN$AWS_CA_BUNDLE$AWS_ENDPOINT_URL_S3$AWS_ENDPOINT_URL_EC2$AWS_ENDPOINT_URL_STS$AWS_ENDPOINT_URL_IAM]"`)
+	cmd.Env = append(os.Environ(), "AWS_SESSION_TOKEN=old", "AWS_CA_BUNDLE=/old", "AWS_ENDPOINT_URL_S3=http://old",
+		"AWS_ENDPOINT_URL_EC2=http://old",
 		"AWS_ENDPOINT_URL_STS=http://old", "AWS_ENDPOINT_URL_IAM=http://old")
 	if out, err := cmd.Output(); err != nil || string(out) != "[]\n" {
 		t.Errorf("%q, %v", out, err)
@@ -88,7 +92,8 @@ func TestLocateWithoutAServer(t *testing.T) {
 }
 
 func TestBytes(t *testing.T) {
-	for n, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1024: "1.0 KiB", 1536: "1.5 KiB", 5 << 30: "5.0 GiB", 1 << 62: "4096.0 PiB"} {
+	for n, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1024: "1.0 KiB", 1536: "1.5 KiB",
+		5 << 30: "5.0 GiB", 1 << 62: "4096.0 PiB"} {
 		if got := bytesText(n); got != want {
 			t.Errorf("%d = %s, want %s", n, got, want)
 		}

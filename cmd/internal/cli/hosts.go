@@ -13,7 +13,11 @@ import (
 
 // fence is the process that a server starts for the guests that other hosts may take over.
 func (p *program) fence() *cobra.Command {
-	return &cobra.Command{Use: "fence", Hidden: true, Args: args(0, ""), RunE: func(*cobra.Command, []string) error { return fence.Keep(p.in) }}
+	return &cobra.Command{
+		Use: "fence", Hidden: true, Args: args(0, ""), RunE: func(*cobra.Command, []string) error {
+			return fence.Keep(p.in)
+		},
+	}
 }
 
 func printHosts(w io.Writer, hosts []cluster.HostStatus) {

@@ -71,7 +71,9 @@ func imageName(source string) string {
 	return strings.TrimSuffix(path.Base(source), path.Ext(source))
 }
 
-func (p *program) importImage(ctx context.Context, cl *adminapi.Client, n adminapi.NewImage, source, kernel, initrd string) error {
+func (p *program) importImage(
+	ctx context.Context, cl *adminapi.Client, n adminapi.NewImage, source, kernel, initrd string,
+) error {
 	if location, ok := strings.CutPrefix(source, "s3://"); ok {
 		if kernel != "" || initrd != "" {
 			return errors.New("a kernel goes with a file or a URL, not with an object")
@@ -99,7 +101,9 @@ func (p *program) importImage(ctx context.Context, cl *adminapi.Client, n admina
 	return p.addImage(ctx, cl, n, parts...)
 }
 
-func (p *program) addImage(ctx context.Context, cl *adminapi.Client, n adminapi.NewImage, parts ...adminapi.ImagePart) error {
+func (p *program) addImage(
+	ctx context.Context, cl *adminapi.Client, n adminapi.NewImage, parts ...adminapi.ImagePart,
+) error {
 	img, err := cl.AddImage(ctx, n, parts...)
 	if err != nil {
 		return err
@@ -153,14 +157,16 @@ unless it is one already. It boots in seconds, knows ssh, user data and instance
 			})
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", "", "`directory` to build in, kept for the next time; in the user's cache when not given")
+	c.Flags().StringVar(&dir, "dir", "",
+		"`directory` to build in, kept for the next time; in the user's cache when not given")
 	c.Flags().StringVar(&cmdline, "cmdline", "", "additional `arguments` of the kernel, if the image is new")
 	return c
 }
 
 func (p *program) addTiny(ctx context.Context, cl *adminapi.Client, built *tinyimage.Image) error {
 	var parts []adminapi.ImagePart
-	for _, part := range []struct{ name, file string }{{"disk", built.Disk}, {"kernel", built.Kernel}, {"initrd", built.Initrd}} {
+	for _, part := range []struct{ name, file string }{{"disk", built.Disk}, {"kernel", built.Kernel},
+		{"initrd", built.Initrd}} {
 		f, err := os.Open(part.file)
 		if err != nil {
 			return err
@@ -169,7 +175,8 @@ func (p *program) addTiny(ctx context.Context, cl *adminapi.Client, built *tinyi
 		parts = append(parts, adminapi.ImagePart{Name: part.name, Body: f})
 	}
 	return p.addImage(ctx, cl, adminapi.NewImage{
-		Name: "aureole-tiny-" + built.Version, Description: "Small Linux for tests and first steps: busybox, dropbear, IMDSv2, user data",
+		Name:         "aureole-tiny-" + built.Version,
+		Description:  "Small Linux for tests and first steps: busybox, dropbear, IMDSv2, user data",
 		Architecture: "x86_64", Cmdline: built.Cmdline, Public: true, Existing: true,
 	}, parts...)
 }
@@ -184,7 +191,9 @@ processors and the memory of --type then begin there. The guest must take part, 
 "aws ec2 disable-fast-launch" undoes it.`,
 		Args: args(1, "AMI"),
 		RunE: func(c *cobra.Command, a []string) error {
-			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error { return cl.WarmImage(ctx, a[0], instanceType) })
+			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {
+				return cl.WarmImage(ctx, a[0], instanceType)
+			})
 		},
 	}
 	c.Flags().StringVar(&instanceType, "type", image.WarmType, "instance `type`")

@@ -12,16 +12,18 @@ import (
 )
 
 // gcPercent lets the heap grow to three times its live size before the garbage collector runs. The live heap of a busy
-// server is 30 to 120 MiB, most of it cache and memtables. With the default of 100, the collector would run several times
-// per second under small requests, and 4 KiB GETs from 32 clients would need 5 to 10 % more CPU time. The memory limit
-// bounds the additional memory.
+// server is 30 to 120 MiB, most of it cache and memtables. With the default of 100, the collector would run several
+// times per second under small requests, and 4 KiB GETs from 32 clients would need 5 to 10 % more CPU time. The memory
+// limit bounds the additional memory.
 const gcPercent = 200
 
-// limitMemory configures the garbage collector. Near the memory limit it runs more often, and below it less often than by
-// default. GOGC and GOMEMLIMIT take precedence if an operator sets them. The caller must call stop.
+// limitMemory configures the garbage collector. Near the memory limit it runs more often, and below it less often than
+// by default. GOGC and GOMEMLIMIT take precedence if an operator sets them. The caller must call stop.
 func limitMemory(cfg config.Config, environ []string) (stop func()) {
 	set := func(name string) bool {
-		return slices.ContainsFunc(environ, func(kv string) bool { return strings.HasPrefix(kv, name+"=") && kv != name+"=" })
+		return slices.ContainsFunc(environ, func(kv string) bool {
+			return strings.HasPrefix(kv, name+"=") && kv != name+"="
+		})
 	}
 	limit := cfg.HeapLimit()
 	if !set("GOGC") && limit > 0 {
@@ -40,12 +42,13 @@ func limitMemory(cfg config.Config, environ []string) (stop func()) {
 	}
 }
 
-// followLiveHeap raises the memory limit while the server needs more, as with many devices, users or instances. Otherwise
-// the collector would run all the time, take half of the processors and free nothing.
+// followLiveHeap raises the memory limit while the server needs more, as with many devices, users or instances.
+// Otherwise the collector would run all the time, take half of the processors and free nothing.
 func followLiveHeap(configured int64, quit <-chan struct{}) {
 	samples := []metrics.Sample{
 		{Name: "/gc/heap/live:bytes"}, {Name: "/memory/classes/total:bytes"},
-		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"}, {Name: "/memory/classes/heap/released:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/free:bytes"},
+		{Name: "/memory/classes/heap/released:bytes"},
 	}
 	value := func(i int) int64 { return int64(samples[i].Value.Uint64()) }
 	for limit := configured; ; {
@@ -55,7 +58,8 @@ func followLiveHeap(configured int64, quit <-chan struct{}) {
 		case <-time.After(time.Second):
 		}
 		metrics.Read(samples)
-		// The limit also counts stacks, gaps between objects and the runtime's own tables. They must not take the room for garbage.
+		// The limit also counts stacks, gaps between objects and the runtime's own tables. They must not take the room
+		// for garbage.
 		live, overhead := value(0), value(1)-value(2)-value(3)-value(4)
 		if next := max(configured, overhead+live+live/5); next != limit {
 			limit = next

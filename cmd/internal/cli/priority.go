@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// yieldToOthers gives this process the lowest priority for processors and disks, so that it does not slow down requests to
-// the server on the same machine. Errors are ignored, because priorities are only hints.
+// yieldToOthers gives this process the lowest priority for processors and disks, so that it does not slow down requests
+// to the server on the same machine. Errors are ignored, because priorities are only hints.
 func yieldToOthers() {
 	const (
 		lowest  = 19

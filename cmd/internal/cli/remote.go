@@ -36,7 +36,10 @@ func (p *program) client(c *cobra.Command) (*adminapi.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return adminapi.NewClient(func(ctx context.Context) (net.Conn, error) { return datadir.DialAdmin(ctx, dir) }), conn.Close()
+	return adminapi.NewClient(func(ctx context.Context) (net.Conn,
+		error) {
+		return datadir.DialAdmin(ctx, dir)
+	}), conn.Close()
 }
 
 // absolute returns an absolute path, because the server may have another working directory.

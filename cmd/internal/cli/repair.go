@@ -29,7 +29,8 @@ restored by "aureole restore" has it still. With --accept-loss it goes on with w
 		Args: args(1, "DIR"),
 	}
 	c.Flags().BoolVar(&accept, "accept-loss", false, "go on without what is lost")
-	c.Flags().BoolVar(&forget, "forget-lost", false, "let the server remove bodies whose records an earlier repair lost")
+	c.Flags().BoolVar(&forget, "forget-lost", false,
+		"let the server remove bodies whose records an earlier repair lost")
 	c.RunE = func(c *cobra.Command, a []string) (err error) {
 		path, err := filepath.Abs(a[0])
 		if err != nil {
@@ -41,7 +42,8 @@ restored by "aureole restore" has it still. With --accept-loss it goes on with w
 		}
 		defer func() { err = errors.Join(err, dir.Close()) }()
 		if dir.Membership() != nil {
-			return fmt.Errorf("%w, and the others have its data: run aureole cluster remove --force there, and join again with empty directories", datadir.ErrInCluster)
+			return fmt.Errorf("%w, and the others have its data: run aureole cluster remove --force there, "+
+				"and join again with empty directories", datadir.ErrInCluster)
 		}
 		if forget {
 			return dir.SetKeepOrphans(false)
@@ -57,7 +59,8 @@ restored by "aureole restore" has it still. With --accept-loss it goes on with w
 			fmt.Fprintln(p.out, "lost:", r.OtherStore)
 		}
 		if errors.Is(err, recovery.ErrWouldLose) {
-			return fmt.Errorf("%w: restore a backup, or go on without it: aureole repair --accept-loss %s", err, dir.Path())
+			return fmt.Errorf("%w: restore a backup, or go on without it: aureole repair --accept-loss %s", err,
+				dir.Path())
 		}
 		return err
 	}
@@ -80,7 +83,8 @@ func printRepair(w io.Writer, r *local.RepairReport, names *object.RowNames) {
 		fmt.Fprintln(w, "damaged:", d)
 	}
 	for _, l := range r.Lost {
-		fmt.Fprintf(w, "lost: shard %d, from %s to before %s\n", l.Shard, bound(names, l.Shard, l.Lower, "its start"), bound(names, l.Shard, l.Upper, "its end"))
+		fmt.Fprintf(w, "lost: shard %d, from %s to before %s\n", l.Shard, bound(names, l.Shard, l.Lower, "its start"),
+			bound(names, l.Shard, l.Upper, "its end"))
 	}
 	if r.Rows > 0 {
 		fmt.Fprintf(w, "%d records can be read\n", r.Rows)

@@ -63,7 +63,8 @@ restored but no server starts on the directories before the file is there: it op
 		}
 		if err := recovery.Restore(ctx, repo, m, o); err != nil {
 			if errors.Is(err, recovery.ErrNoKeys) {
-				err = fmt.Errorf("%w: name the server's node.key by --node-key; without it neither users' secrets nor encrypted objects can be read, "+
+				err = fmt.Errorf("%w: name the server's node.key by --node-key; "+
+					"without it neither users' secrets nor encrypted objects can be read, "+
 					"and with --keys none the rest is restored until you find it", err)
 			}
 			if errors.Is(err, recovery.ErrNoPassphrase) {
@@ -71,7 +72,8 @@ restored but no server starts on the directories before the file is there: it op
 			}
 			return err
 		}
-		fmt.Fprintf(p.out, "%s restored into %s: %d bodies, %s\n", m.ID(), strings.Join(o.Data, ", "), m.Blobs, bytesText(m.Bytes))
+		fmt.Fprintf(p.out, "%s restored into %s: %d bodies, %s\n", m.ID(), strings.Join(o.Data, ", "), m.Blobs,
+			bytesText(m.Bytes))
 		if o.NoKeys {
 			fmt.Fprintf(p.out, "No server starts there before %s/node.key is in its place.\n", o.Data[0])
 		}

@@ -21,7 +21,8 @@ type ringFlags struct {
 
 // defineDevice defines the flags for a new device.
 func (f *ringFlags) defineDevice(c *cobra.Command) {
-	c.Flags().Float64Var(&f.device.Weight, "weight", 0, "share of the data relative to other devices; 0 takes the size of the file system in GiB")
+	c.Flags().Float64Var(&f.device.Weight, "weight", 0,
+		"share of the data relative to other devices; 0 takes the size of the file system in GiB")
 	c.Flags().StringVar(&f.device.Zone, "zone", "", "failure domain of the device; replicas go to different ones")
 }
 
@@ -150,7 +151,8 @@ func change(a []string, device *adminapi.NewDevice) (ch adminapi.Change, err err
 		return weightChange(a[1], a[2])
 	}
 	if len(a) != 2 {
-		return ch, fmt.Errorf("%w: aureole ring plan [add DIR | weight ID WEIGHT | drain ID | fail ID | activate ID | remove ID]", errUsage)
+		return ch, fmt.Errorf("%w: aureole ring plan [add DIR | weight ID WEIGHT | drain ID | fail ID | "+
+			"activate ID | remove ID]", errUsage)
 	}
 	ch.Verb = a[0]
 	switch a[0] {
@@ -209,7 +211,8 @@ func (p *program) printDevice(d adminapi.Device, asJSON bool, what string) error
 }
 
 func printRing(w io.Writer, r adminapi.Ring) error {
-	fmt.Fprintf(w, "ring version %d: %d partitions, %d of %d replicas, writes wait for %d\n", r.Version, r.Partitions, r.Width, r.Replicas, r.Quorum)
+	fmt.Fprintf(w, "ring version %d: %d partitions, %d of %d replicas, writes wait for %d\n", r.Version, r.Partitions,
+		r.Width, r.Replicas, r.Quorum)
 	fmt.Fprintf(w, "balance %.2f %%, dispersion %.2f %%, overload %.0f %%\n", r.Balance, r.Dispersion, 100*r.Overload)
 	replicas := "counting the replicas"
 	if r.PendingReplicas >= 0 {
@@ -230,7 +233,8 @@ func printRing(w io.Writer, r adminapi.Ring) error {
 }
 
 func printPlan(w io.Writer, pl adminapi.Plan) error {
-	fmt.Fprintf(w, "%d replicas move in the first step, %d in later ones; then balance %.2f %%, dispersion %.2f %%\n", pl.Moves, pl.Pending, pl.Balance, pl.Dispersion)
+	fmt.Fprintf(w, "%d replicas move in the first step, %d in later ones; then balance %.2f %%, dispersion %.2f %%\n",
+		pl.Moves, pl.Pending, pl.Balance, pl.Dispersion)
 	if len(pl.Flows) == 0 {
 		return nil
 	}

@@ -57,8 +57,8 @@ the flag's name; flags win over the environment, the environment over the file.`
 	return c
 }
 
-// signals returns a context that the first SIGINT, SIGTERM or SIGHUP cancels, and a channel that the second one closes. A
-// third one ends the process at once.
+// signals returns a context that the first SIGINT, SIGTERM or SIGHUP cancels, and a channel that the second one closes.
+// A third one ends the process at once.
 func signals(parent context.Context) (ctx context.Context, force <-chan struct{}, stop func()) {
 	ctx, cancel := context.WithCancel(parent)
 	forced := make(chan struct{})

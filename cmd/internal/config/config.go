@@ -1,11 +1,12 @@
-// Package config reads the settings of the server. They come from command line flags, AUREOLE_* environment variables, a
-// YAML file and defaults, in this order of precedence.
+// Package config reads the settings of the server. They come from command line flags, AUREOLE_* environment variables,
+// a YAML file and defaults, in this order of precedence.
 //
-// Every setting has one name, which is used for the flag (--tls-cert), the variable (AUREOLE_TLS_CERT) and the key in the
-// file (tls-cert). An unknown key or an invalid value is an error that names the key and its source. Load returns only a
-// Config that has passed Validate.
+// Every setting has one name, which is used for the flag (--tls-cert), the variable (AUREOLE_TLS_CERT) and the key in
+// the file (tls-cert). An unknown key or an invalid value is an error that names the key and its source. Load returns
+// only a Config that has passed Validate.
 //
-// The package also divides the memory and the file descriptors of the process ([Limits]). It opens no part of the server.
+// The package also divides the memory and the file descriptors of the process ([Limits]). It opens no part of the
+// server.
 package config
 
 import (
@@ -106,7 +107,8 @@ type Config struct {
 
 	DefaultOwnership  string // for new buckets: BucketOwnerEnforced, BucketOwnerPreferred or ObjectWriter
 	BlockPublicAccess bool   // default for new buckets
-	DefaultTransition string // which small objects lifecycle rules move: all_storage_classes_128K or varies_by_storage_class
+	// which small objects lifecycle rules move: all_storage_classes_128K or varies_by_storage_class
+	DefaultTransition string
 
 	RootAccessKeyID     string // set these to choose the root's access key instead of a generated one
 	RootSecretAccessKey string
@@ -194,7 +196,8 @@ func (c *Config) Validate() error {
 	if c.MaxConnections < 0 || c.MaxConnections > 1<<20 {
 		return fmt.Errorf("max-connections: %d is outside 0 (automatic) to %d", c.MaxConnections, 1<<20)
 	}
-	if err := errors.Join(checkRanges("shared-addresses", c.SharedAddresses), checkRanges("oidc-addresses", c.OIDCAddresses)); err != nil {
+	if err := errors.Join(checkRanges("shared-addresses", c.SharedAddresses),
+		checkRanges("oidc-addresses", c.OIDCAddresses)); err != nil {
 		return err
 	}
 	if c.Replicas < 0 || c.Replicas > 16 {
@@ -211,7 +214,8 @@ func (c *Config) Validate() error {
 			return err
 		}
 	}
-	if err := errors.Join(checkNames("admin-host", c.AdminHosts), checkNames("domain", c.Domains), checkNames("website-domain", c.WebsiteDomains)); err != nil {
+	if err := errors.Join(checkNames("admin-host", c.AdminHosts), checkNames("domain", c.Domains),
+		checkNames("website-domain", c.WebsiteDomains)); err != nil {
 		return err
 	}
 	for _, f := range []struct {
@@ -222,8 +226,10 @@ func (c *Config) Validate() error {
 		{"default-encryption", c.DefaultEncryption, []string{"none", EncryptionS3}},
 		{"log-format", c.LogFormat, []string{"text", "json"}},
 		{"log-level", c.LogLevel, []string{"debug", "info", "warn", "error"}},
-		{"default-object-ownership", c.DefaultOwnership, []string{"BucketOwnerEnforced", "BucketOwnerPreferred", "ObjectWriter"}},
-		{"default-transition-size", c.DefaultTransition, []string{"all_storage_classes_128K", "varies_by_storage_class"}},
+		{"default-object-ownership", c.DefaultOwnership, []string{"BucketOwnerEnforced", "BucketOwnerPreferred",
+			"ObjectWriter"}},
+		{"default-transition-size", c.DefaultTransition,
+			[]string{"all_storage_classes_128K", "varies_by_storage_class"}},
 		{"s3-dialect", c.S3Dialect, compat.Names()},
 		{"audit", c.Audit, []string{"management", "all", "off"}},
 		{"access-log", c.AccessLog, []string{"all", "errors", "off"}},
@@ -283,7 +289,8 @@ func (c *Config) validateInstances() error {
 		}
 	}
 	if ok, _ := regexp.MatchString("^[a-z][a-z0-9]{1,2}$", c.HostPrefix); !ok {
-		return fmt.Errorf("host-prefix: %q is not two or three lower case letters or digits, a letter first", c.HostPrefix)
+		return fmt.Errorf("host-prefix: %q is not two or three lower case letters or digits, a letter first",
+			c.HostPrefix)
 	}
 	for _, s := range c.HostServices {
 		if _, err := ParseHostService(s); err != nil {
@@ -310,7 +317,8 @@ func (c *Config) validateInstances() error {
 	case c.HostMemory < 0:
 		return fmt.Errorf("host-memory: %d bytes is negative", c.HostMemory)
 	case c.QuotaInstances < 0 || c.QuotaVCPUs < 0:
-		return fmt.Errorf("quota-instances %d and quota-vcpus %d: neither may be negative", c.QuotaInstances, c.QuotaVCPUs)
+		return fmt.Errorf("quota-instances %d and quota-vcpus %d: neither may be negative", c.QuotaInstances,
+			c.QuotaVCPUs)
 	case c.QuotaVolumes < 1:
 		return fmt.Errorf("quota-volumes: %d is not positive", c.QuotaVolumes)
 	case c.StoreReplicas != 0 && c.StoreReplicas != 1 && c.StoreReplicas != 3:
@@ -373,7 +381,8 @@ func (c *Config) validateRoot() error {
 	}
 	if k := c.RootAccessKeyID; k != "" {
 		if len(k) < 3 || len(k) > 128 || strings.ContainsAny(k, "/=,: \t\r\n") {
-			return fmt.Errorf("root-access-key-id: %q is not 3 to 128 characters without '/', '=', ',', ':' or spaces", k)
+			return fmt.Errorf("root-access-key-id: %q is not 3 to 128 characters without '/', '=', ',', ':' or spaces",
+				k)
 		}
 		if n := len(c.RootSecretAccessKey); n < 8 || n > 256 || strings.ContainsAny(c.RootSecretAccessKey, "\r\n") {
 			return fmt.Errorf("root-secret-access-key: must be 8 to 256 characters on one line")

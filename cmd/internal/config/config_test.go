@@ -133,12 +133,14 @@ func TestErrorsNameTheSettingAndItsOrigin(t *testing.T) {
 		{"port", "", nil, []string{"--admin-listen", "localhost:notaport"}, []string{"admin-listen"}},
 		{"same directory twice", "", nil, []string{"--data", "/a", "--data", "/a/"}, []string{"data", "twice"}},
 		{"certificate without key", "", nil, []string{"--tls-cert", "c.pem"}, []string{"tls-cert", "tls-key"}},
-		{"both kinds of TLS", "", nil, []string{"--tls-cert=c", "--tls-key=k", "--tls-self-signed"}, []string{"tls-self-signed"}},
+		{"both kinds of TLS", "", nil, []string{"--tls-cert=c", "--tls-key=k", "--tls-self-signed"},
+			[]string{"tls-self-signed"}},
 		{"names without certificate", "", nil, []string{"--tls-name=x"}, []string{"tls-name"}},
 		{"half a root key", "", []string{"AUREOLE_ROOT_ACCESS_KEY_ID=abc"}, nil, []string{"root-secret-access-key"}},
 		{"account", "", []string{"AUREOLE_ROOT_ACCOUNT_ID=42"}, nil, []string{"root-account-id"}},
 		{"hypervisor", "", nil, []string{"--hypervisor=xen"}, []string{"hypervisor", "libvirt"}},
-		{"service of the host", "", nil, []string{"--host-service=22", "--host-service=ssh"}, []string{"host-service", `"ssh"`}},
+		{"service of the host", "", nil, []string{"--host-service=22", "--host-service=ssh"},
+			[]string{"host-service", `"ssh"`}},
 		{"protocol of a service", "", nil, []string{"--host-service=53/sctp"}, []string{"host-service", "53/sctp"}},
 		{"port of a service", "", nil, []string{"--host-service=192.0.2.1:0"}, []string{"host-service", "192.0.2.1:0"}},
 		{"log level", "", nil, []string{"--log-level=loud"}, []string{"log-level", "loud"}},
@@ -228,7 +230,8 @@ func TestSettingsAreDocumented(t *testing.T) {
 
 func TestHostServices(t *testing.T) {
 	for text, want := range map[string]string{
-		"3142": "0.0.0.0:3142 false", "123/udp": "0.0.0.0:123 true", "192.0.2.1:53/tcp": "192.0.2.1:53 false", "[fd00::1]:53/udp": "[fd00::1]:53 true",
+		"3142": "0.0.0.0:3142 false", "123/udp": "0.0.0.0:123 true", "192.0.2.1:53/tcp": "192.0.2.1:53 false",
+		"[fd00::1]:53/udp": "[fd00::1]:53 true",
 	} {
 		h, err := config.ParseHostService(text)
 		if got := fmt.Sprint(h.At, " ", h.UDP); err != nil || got != want {

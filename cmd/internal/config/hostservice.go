@@ -25,7 +25,8 @@ func ParseHostService(s string) (HostService, error) {
 		at = "0.0.0.0:" + at
 	}
 	var err error
-	if h.At, err = netip.ParseAddrPort(at); err != nil || h.At.Port() == 0 || strconv.Itoa(int(h.At.Port())) != at[strings.LastIndexByte(at, ':')+1:] {
+	if h.At, err = netip.ParseAddrPort(at); err != nil || h.At.Port() == 0 ||
+		strconv.Itoa(int(h.At.Port())) != at[strings.LastIndexByte(at, ':')+1:] {
 		return h, bad
 	}
 	return h, nil

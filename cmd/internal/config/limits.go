@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// Resources that the parts of a server use if there are enough, and those that are reserved for listeners, locks, logs and
-// connections to other nodes.
+// Resources that the parts of a server use if there are enough, and those that are reserved for listeners, locks, logs
+// and connections to other nodes.
 const (
 	maxConnections   = 16384
 	storeFiles       = 1000 // open tables of the store
@@ -22,7 +22,8 @@ const (
 	AdminConnections = 32   // connections for health and metrics
 	otherFiles       = 64
 
-	// Memory per upload: the buffers of its connection and those for the blob, and the buffers for each replica of the blob.
+	// Memory per upload: the buffers of its connection and those for the blob, and the buffers for each replica of the
+	// blob.
 	memoryPerUpload  = 128 << 10
 	memoryPerReplica = 256 << 10
 )
@@ -36,8 +37,9 @@ type Limits struct {
 	UnauthenticatedBytes    int64 // bytes for requests of unauthenticated senders
 }
 
-// newLimits divides the file descriptors and the memory. files is the number of descriptors, memory the number of bytes,
-// devices the number of devices, and replicas the number of replicas of each blob. guests says that instances can have guests.
+// newLimits divides the file descriptors and the memory. files is the number of descriptors, memory the number of
+// bytes, devices the number of devices, and replicas the number of replicas of each blob. guests says that instances
+// can have guests.
 func newLimits(files int, memory int64, devices, replicas int, guests bool) Limits {
 	l := Limits{StoreFiles: storeFiles, DeviceFiles: deviceFiles}
 	if storage := l.StoreFiles + 3*l.DeviceFiles*devices; storage > files/2 {
@@ -53,7 +55,8 @@ func newLimits(files int, memory int64, devices, replicas int, guests bool) Limi
 		replicas++ // the data that is being sent to them
 	}
 	l.Uploads = max(min(maxConnections, int(memory/2/int64(memoryPerUpload+replicas*memoryPerReplica))), 16)
-	l.Connections = max(min(left, maxConnections, l.Uploads*3/2), 16) // half, which one address may have, leaves uploads for others
+	// half, which one address may have, leaves uploads for others
+	l.Connections = max(min(left, maxConnections, l.Uploads*3/2), 16)
 	l.UnauthenticatedBytes = min(max(memory/16, 16<<20), 1<<30)
 	return l
 }
@@ -106,7 +109,8 @@ func memory() int64 {
 			}
 			root, file = "/sys/fs/cgroup/memory", "memory.limit_in_bytes"
 		}
-		// In a container, the path may be that of the host. The limits of all parent groups apply as well, up to the root.
+		// In a container, the path may be that of the host. The limits of all parent groups apply as well, up to the
+		// root.
 		for path := filepath.Clean("/" + f[2]); ; path = filepath.Dir(path) {
 			if b, err := os.ReadFile(filepath.Join(root, path, file)); err == nil {
 				if n, err := strconv.ParseInt(strings.TrimSpace(string(b)), 10, 64); err == nil && n > 0 {

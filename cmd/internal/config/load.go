@@ -18,8 +18,8 @@ import (
 // ErrInvalid is wrapped by all errors of Load.
 var ErrInvalid = errors.New("invalid configuration")
 
-// Load returns the settings. They come from the flags of fs that were set, then from environ ("NAME=value"), then from the
-// YAML file that --config or AUREOLE_CONFIG names, and then from the defaults.
+// Load returns the settings. They come from the flags of fs that were set, then from environ ("NAME=value"), then from
+// the YAML file that --config or AUREOLE_CONFIG names, and then from the defaults.
 func Load(fs *pflag.FlagSet, environ []string) (Config, error) {
 	c, err := load(fs, environ)
 	if err != nil {
@@ -83,8 +83,8 @@ func load(fs *pflag.FlagSet, environ []string) (Config, error) {
 	return c, c.Validate()
 }
 
-// UnknownEnv returns the AUREOLE_* variables that are no settings. They are probably typing errors, but other programs may
-// use such variables, too. So they cause a warning, not an error.
+// UnknownEnv returns the AUREOLE_* variables that are no settings. They are probably typing errors, but other programs
+// may use such variables, too. So they cause a warning, not an error.
 func UnknownEnv(environ []string) []string {
 	known := map[string]bool{"AUREOLE_CONFIG": true, "AUREOLE_BACKUP_PASSPHRASE": true}
 	for _, s := range Settings() {

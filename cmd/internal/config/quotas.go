@@ -14,10 +14,13 @@ import (
 func (c *Config) NetworkLimits() (network.Limits, error) {
 	l := network.DefaultLimits()
 	names := map[string]*int{
-		"vpcs": &l.VPCs, "cidrs-per-vpc": &l.CIDRsPerVPC, "subnets-per-vpc": &l.SubnetsPerVPC, "security-groups-per-vpc": &l.GroupsPerVPC,
-		"rules-per-security-group": &l.RulesPerGroup, "security-groups-per-interface": &l.GroupsPerNIC, "network-interfaces": &l.Interfaces,
+		"vpcs": &l.VPCs, "cidrs-per-vpc": &l.CIDRsPerVPC, "subnets-per-vpc": &l.SubnetsPerVPC,
+		"security-groups-per-vpc":  &l.GroupsPerVPC,
+		"rules-per-security-group": &l.RulesPerGroup, "security-groups-per-interface": &l.GroupsPerNIC,
+		"network-interfaces":      &l.Interfaces,
 		"addresses-per-interface": &l.AddressesPerNIC, "elastic-ips": &l.ElasticIPs, "internet-gateways": &l.Gateways,
-		"route-tables-per-vpc": &l.RouteTablesPerVPC, "routes-per-table": &l.RoutesPerTable, "network-acls-per-vpc": &l.ACLsPerVPC,
+		"route-tables-per-vpc": &l.RouteTablesPerVPC, "routes-per-table": &l.RoutesPerTable,
+		"network-acls-per-vpc":    &l.ACLsPerVPC,
 		"entries-per-network-acl": &l.EntriesPerACL, "dhcp-options": &l.DHCPOptions,
 	}
 	const maxQuota = 1_000_000
@@ -25,7 +28,8 @@ func (c *Config) NetworkLimits() (network.Limits, error) {
 		name, value, _ := strings.Cut(q, "=")
 		to := names[name]
 		if to == nil {
-			return l, fmt.Errorf("quota %q: want NAME=NUMBER with one of %s", q, strings.Join(slices.Sorted(maps.Keys(names)), ", "))
+			return l, fmt.Errorf("quota %q: want NAME=NUMBER with one of %s", q,
+				strings.Join(slices.Sorted(maps.Keys(names)), ", "))
 		}
 		n, err := strconv.Atoi(value)
 		if err != nil || n < 1 || n > maxQuota {

@@ -27,10 +27,12 @@ func (c Cluster) Collect(ch chan<- prometheus.Metric) {
 	}
 	var labels prometheus.Labels
 	number := func(name, help string, v uint64) {
-		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("aureole_cluster_"+name, help, nil, labels), prometheus.GaugeValue, float64(v))
+		ch <- prometheus.MustNewConstMetric(prometheus.NewDesc("aureole_cluster_"+name, help, nil, labels),
+			prometheus.GaugeValue, float64(v))
 	}
 	flag := func(name, help string, is bool) { number(name, help, map[bool]uint64{true: 1}[is]) }
-	number("differing_shards", "Shards whose replicas differed when this node last compared them.", uint64(c.Differing()))
+	number("differing_shards", "Shards whose replicas differed when this node last compared them.",
+		uint64(c.Differing()))
 	for _, m := range n.Roster().Current() {
 		labels = prometheus.Labels{"member": m.Name}
 		flag("member_up", "1 if the node responds to this node.", n.Up(m.ID))
@@ -39,7 +41,8 @@ func (c Cluster) Collect(ch chan<- prometheus.Metric) {
 		labels = prometheus.Labels{"shard": strconv.Itoa(i)}
 		flag("has_leader", "1 if this node knows a leader of the shard.", s.Leader != "")
 		flag("is_leader", "1 if this node leads the shard.", s.Leader == n.ID())
-		flag("outdated", "1 if this node was started from an older copy of its directory and has not caught up.", s.Outdated)
+		flag("outdated", "1 if this node was started from an older copy of its directory and has not caught up.",
+			s.Outdated)
 		number("voters", "Nodes that vote for the shard.", uint64(len(s.Voters)))
 		number("term", "Term of Raft, which grows with each election.", s.Term)
 		number("logged_position", "Last entry in this node's log.", s.Logged)

@@ -63,11 +63,14 @@ func (d *Denials) Observe(e *awshttp.Event) {
 	if e.Status < http.StatusBadRequest {
 		return
 	}
-	x := explanation{RequestID: e.RequestID, Time: e.Start.UTC(), Operation: e.Operation, Code: e.Code, Message: e.Message}
+	x := explanation{
+		RequestID: e.RequestID, Time: e.Start.UTC(), Operation: e.Operation, Code: e.Code, Message: e.Message,
+	}
 	switch why := iam.DenialOf(e.Err); {
 	case why != nil:
 		x.add(why)
-	case e.Code == "InvalidIdentityToken" && e.Err != nil: // the client does not learn why the provider could not be reached
+	// the client does not learn why the provider could not be reached
+	case e.Code == "InvalidIdentityToken" && e.Err != nil:
 		x.Message += ": " + e.Err.Error()
 	case e.Status != http.StatusForbidden && e.Status != http.StatusUnauthorized:
 		return
@@ -93,8 +96,11 @@ func (x *explanation) add(d *iam.Denial) {
 	}
 	not := map[bool]string{true: "Not"}
 	for _, m := range d.Statements {
-		s := statement{PolicyType: m.Type, Policy: m.Policy, Sid: m.Sid, Line: m.Start.Line, Effect: "Allow", Failed: m.Failed}
-		s.Elements = map[string][]string{not[m.NotAction] + "Action": m.Actions, not[m.NotResource] + "Resource": m.Resources}
+		s := statement{
+			PolicyType: m.Type, Policy: m.Policy, Sid: m.Sid, Line: m.Start.Line, Effect: "Allow", Failed: m.Failed,
+		}
+		s.Elements = map[string][]string{not[m.NotAction] + "Action": m.Actions,
+			not[m.NotResource] + "Resource": m.Resources}
 		for _, c := range m.Conditions {
 			s.Elements[c.Operator.String()+" "+c.Name] = c.Values
 		}
@@ -118,5 +124,6 @@ func (d *Denials) Why(requestID string) ([]byte, error) {
 			return one.text, nil
 		}
 	}
-	return nil, errs.New(errs.NotFound, "", "The request %q is not among the last %d that this server has denied since its start.", requestID, len(d.all))
+	return nil, errs.New(errs.NotFound, "",
+		"The request %q is not among the last %d that this server has denied since its start.", requestID, len(d.all))
 }

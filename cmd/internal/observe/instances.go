@@ -12,7 +12,8 @@ type Instances struct {
 	Count func(ctx context.Context) (map[string]int, error)
 }
 
-var instancesDesc = prometheus.NewDesc("aureole_ec2_instances", "Instances by state, terminated ones as long as they are visible.", []string{"state"}, nil)
+var instancesDesc = prometheus.NewDesc("aureole_ec2_instances",
+	"Instances by state, terminated ones as long as they are visible.", []string{"state"}, nil)
 
 // instanceStates are always reported, even if there are no instances.
 var instanceStates = [...]string{"pending", "running", "stopping", "stopped", "shutting-down", "terminated"}

@@ -23,14 +23,16 @@ import (
 
 func event(status int, code string) *awshttp.Event {
 	return &awshttp.Event{
-		Operation: "PutObject", RequestID: "REQ1", Method: "PUT", Bucket: "b", Key: "k\n", Remote: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 7},
-		Status: status, Code: code, BytesIn: 10, BytesOut: 3, Duration: 3 * time.Millisecond, AccessKey: "AKID",
+		Operation: "PutObject", RequestID: "REQ1", Method: "PUT", Bucket: "b", Key: "k\n",
+		Remote: &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: 7}, Status: status, Code: code, BytesIn: 10,
+		BytesOut: 3, Duration: 3 * time.Millisecond, AccessKey: "AKID",
 	}
 }
 
 func TestRequestsAreCounted(t *testing.T) {
 	r := observe.NewRequests("s3")
-	for _, e := range []*awshttp.Event{event(200, ""), event(204, ""), event(404, "NoSuchBucket"), event(500, "InternalError"), event(0, ""), event(999, "")} {
+	for _, e := range []*awshttp.Event{event(200, ""), event(204, ""), event(404, "NoSuchBucket"),
+		event(500, "InternalError"), event(0, ""), event(999, "")} {
 		r.Observe(e)
 	}
 	want := `
@@ -49,7 +51,8 @@ aureole_s3_requests_total{operation="PutObject",status="other"} 2
 # TYPE aureole_s3_received_bytes_total counter
 aureole_s3_received_bytes_total{operation="PutObject"} 60
 `
-	err := testutil.CollectAndCompare(r, strings.NewReader(want), "aureole_s3_errors_total", "aureole_s3_requests_total", "aureole_s3_received_bytes_total")
+	err := testutil.CollectAndCompare(r, strings.NewReader(want), "aureole_s3_errors_total",
+		"aureole_s3_requests_total", "aureole_s3_received_bytes_total")
 	if err != nil {
 		t.Error(err)
 	}
@@ -112,7 +115,8 @@ func TestAccessLogModes(t *testing.T) {
 		case tc.want != "" && (!strings.Contains(line, "level="+tc.want) || strings.Count(line, "\n") != 1):
 			t.Errorf("%s at %v, status %d: %q, want one line of %s", tc.mode, tc.level, tc.status, line, tc.want)
 		case tc.want != "":
-			for _, field := range []string{"req=REQ1", "op=PutObject", "bucket=b", `key="k\n"`, "in=10", "out=3", "remote=10.0.0.1:7", `err="disk on fire"`} {
+			for _, field := range []string{"req=REQ1", "op=PutObject", "bucket=b", `key="k\n"`, "in=10", "out=3",
+				"remote=10.0.0.1:7", `err="disk on fire"`} {
 				if !strings.Contains(line, field) {
 					t.Errorf("%s is missing in %s", field, line)
 				}
@@ -158,7 +162,8 @@ func TestStorageFiguresAreCollected(t *testing.T) {
 	}
 	for name, want := range map[string]float64{
 		"aureole_build_info": 1, "aureole_connections": 5, "aureole_store_commits_total": 7, "aureole_device_blobs": 42,
-		"aureole_device_state": 1, "aureole_ring_devices": 1, "aureole_ring_version": 1, "aureole_repair_repaired_copies_total": 3,
+		"aureole_device_state": 1, "aureole_ring_devices": 1, "aureole_ring_version": 1,
+		"aureole_repair_repaired_copies_total": 3,
 	} {
 		if got, ok := have[name]; !ok || got != want {
 			t.Errorf("%s = %v (there: %v), want %v", name, got, ok, want)

@@ -32,10 +32,13 @@ var latencyBuckets = []float64{.0002, .0005, .001, .002, .005, .01, .02, .05, .1
 // NewRequests returns the metrics of a service. "s3" gives aureole_s3_requests_total.
 func NewRequests(service string) *Requests {
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: "aureole", Subsystem: service, Name: name, Help: help}, labels)
+		return prometheus.NewCounterVec(prometheus.CounterOpts{
+			Namespace: "aureole", Subsystem: service, Name: name, Help: help,
+		}, labels)
 	}
 	return &Requests{
-		total:    counter("requests_total", "Completed requests by operation and class of status.", "operation", "status"),
+		total: counter("requests_total", "Completed requests by operation and class of status.", "operation",
+			"status"),
 		received: counter("received_bytes_total", "Bytes of request bodies, as decoded.", "operation"),
 		sent:     counter("sent_bytes_total", "Bytes of response bodies.", "operation"),
 		errors:   counter("errors_total", "Failed requests by operation and error code.", "operation", "code"),

@@ -37,7 +37,8 @@ func (s *Services) requests(name string) *Requests {
 	return r.(*Requests)
 }
 
-// Describe implements prometheus.Collector. It describes nothing, because a service's metrics appear with its first request.
+// Describe implements prometheus.Collector. It describes nothing, because a service's metrics appear with its first
+// request.
 func (s *Services) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

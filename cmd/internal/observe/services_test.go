@@ -15,7 +15,8 @@ func TestServicesAreCountedUnderTheirOwnAndTheirOldNames(t *testing.T) {
 	services, registry := new(observe.Services), prometheus.NewRegistry()
 	registry.MustRegister(services)
 	for service, operation := range map[string]string{
-		"ec2": "RunInstances", "iam": "IAM:CreateUser", "sts": "STS:AssumeRole", "kms": "kms:Encrypt", "json": "Unknown",
+		"ec2": "RunInstances", "iam": "IAM:CreateUser", "sts": "STS:AssumeRole", "kms": "kms:Encrypt",
+		"json": "Unknown",
 	} {
 		services.Observe(&awshttp.Event{Service: service, Operation: operation, Status: 400, Code: "E"})
 	}

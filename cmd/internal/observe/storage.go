@@ -100,37 +100,77 @@ func newStorage(src Sources) *storage {
 		conns: gauge("connections", "Open connections of the API."),
 		state: gauge("device_state", "1 for the state a device is in.", "device", "path", "state", "health"),
 		store: []storeFigure{
-			{gauge("store_disk_bytes", "Bytes of the store's files."), func(u kv.Usage) float64 { return float64(u.DiskBytes) }},
-			{gauge("store_free_bytes", "Free bytes on the store's file system."), func(u kv.Usage) float64 { return float64(u.FreeBytes) }},
-			{gauge("store_memtable_bytes", "Bytes written and not yet in tables."), func(u kv.Usage) float64 { return float64(u.MemTableBytes) }},
-			{gauge("store_cache_bytes", "Bytes of the block cache in use."), func(u kv.Usage) float64 { return float64(u.CacheBytes) }},
-			{counter("store_cache_hits_total", "Blocks found in the cache."), func(u kv.Usage) float64 { return float64(u.CacheHits) }},
-			{counter("store_cache_misses_total", "Blocks read from files."), func(u kv.Usage) float64 { return float64(u.CacheMisses) }},
-			{counter("store_commits_total", "Transactions that were applied."), func(u kv.Usage) float64 { return float64(u.Commits) }},
-			{counter("store_conflicts_total", "Transactions whose conditions did not hold."), func(u kv.Usage) float64 { return float64(u.Conflicts) }},
-			{counter("store_refused_total", "Transactions refused for lack of space."), func(u kv.Usage) float64 { return float64(u.Refused) }},
-			{gauge("store_read_amplification", "Levels a read may have to look at."), func(u kv.Usage) float64 { return float64(u.ReadAmp) }},
-			{gauge("store_compaction_debt_bytes", "Bytes that compaction has still to rewrite."), func(u kv.Usage) float64 { return float64(u.CompactDebt) }},
-			{gauge("store_damaged_files", "Files of the store found damaged since the start."), func(u kv.Usage) float64 { return float64(u.Damaged) }},
+			{gauge("store_disk_bytes", "Bytes of the store's files."), func(u kv.Usage) float64 {
+				return float64(u.DiskBytes)
+			}},
+			{gauge("store_free_bytes", "Free bytes on the store's file system."), func(u kv.Usage) float64 {
+				return float64(u.FreeBytes)
+			}},
+			{gauge("store_memtable_bytes", "Bytes written and not yet in tables."), func(u kv.Usage) float64 {
+				return float64(u.MemTableBytes)
+			}},
+			{gauge("store_cache_bytes", "Bytes of the block cache in use."), func(u kv.Usage) float64 {
+				return float64(u.CacheBytes)
+			}},
+			{counter("store_cache_hits_total", "Blocks found in the cache."), func(u kv.Usage) float64 {
+				return float64(u.CacheHits)
+			}},
+			{counter("store_cache_misses_total", "Blocks read from files."), func(u kv.Usage) float64 {
+				return float64(u.CacheMisses)
+			}},
+			{counter("store_commits_total", "Transactions that were applied."), func(u kv.Usage) float64 {
+				return float64(u.Commits)
+			}},
+			{counter("store_conflicts_total", "Transactions whose conditions did not hold."),
+				func(u kv.Usage) float64 { return float64(u.Conflicts) }},
+			{counter("store_refused_total", "Transactions refused for lack of space."), func(u kv.Usage) float64 {
+				return float64(u.Refused)
+			}},
+			{gauge("store_read_amplification", "Levels a read may have to look at."), func(u kv.Usage) float64 {
+				return float64(u.ReadAmp)
+			}},
+			{gauge("store_compaction_debt_bytes", "Bytes that compaction has still to rewrite."),
+				func(u kv.Usage) float64 { return float64(u.CompactDebt) }},
+			{gauge("store_damaged_files", "Files of the store found damaged since the start."),
+				func(u kv.Usage) float64 { return float64(u.Damaged) }},
 		},
 		device: []deviceFigure{
-			{gauge("device_blobs", "Blobs on a device.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Blobs) }},
-			{gauge("device_live_bytes", "Bytes of blobs in use.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Live) }},
-			{gauge("device_dead_bytes", "Bytes that compaction can return.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Dead) }},
-			{gauge("device_disk_bytes", "Bytes of segment files.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Disk) }},
-			{gauge("device_free_bytes", "Free bytes on the device's file system.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Free) }},
-			{gauge("device_total_bytes", "Bytes of the device's file system.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Total) }},
-			{counter("device_syncs_total", "Syncs of segment files.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Syncs) }},
-			{counter("device_io_errors_total", "Errors of reading and writing.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.IOErrors) }},
-			{counter("device_corrupt_total", "Damaged replicas met.", "device", "path"), func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Corrupt) }},
+			{gauge("device_blobs", "Blobs on a device.", "device", "path"), func(u blobpool.DeviceUsage) float64 {
+				return float64(u.Blob.Blobs)
+			}},
+			{gauge("device_live_bytes", "Bytes of blobs in use.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Live) }},
+			{gauge("device_dead_bytes", "Bytes that compaction can return.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Dead) }},
+			{gauge("device_disk_bytes", "Bytes of segment files.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Disk) }},
+			{gauge("device_free_bytes", "Free bytes on the device's file system.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Free) }},
+			{gauge("device_total_bytes", "Bytes of the device's file system.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Total) }},
+			{counter("device_syncs_total", "Syncs of segment files.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Syncs) }},
+			{counter("device_io_errors_total", "Errors of reading and writing.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(u.IOErrors) }},
+			{counter("device_corrupt_total", "Damaged replicas met.", "device", "path"),
+				func(u blobpool.DeviceUsage) float64 { return float64(u.Blob.Corrupt) }},
 		},
 		ring: []ringFigure{
-			{gauge("ring_version", "Version of the ring in use."), func(r *ring.Ring, _ ring.Report) float64 { return float64(r.Version()) }},
-			{gauge("ring_devices", "Devices of the ring."), func(r *ring.Ring, _ ring.Report) float64 { return float64(len(r.All())) }},
-			{gauge("ring_replicas", "Replicas of each partition."), func(r *ring.Ring, _ ring.Report) float64 { return float64(r.Width()) }},
-			{gauge("ring_balance_percent", "Largest deviation of a device from its share."), func(_ *ring.Ring, p ring.Report) float64 { return p.Balance }},
-			{gauge("ring_dispersion_percent", "Partitions whose replicas stand closer together than they must."), func(_ *ring.Ring, p ring.Report) float64 { return p.Dispersion }},
-			{gauge("ring_pending_moves", "Replicas the ring has still to move."), func(_ *ring.Ring, p ring.Report) float64 { return float64(p.Misplaced) }},
+			{gauge("ring_version", "Version of the ring in use."), func(r *ring.Ring, _ ring.Report) float64 {
+				return float64(r.Version())
+			}},
+			{gauge("ring_devices", "Devices of the ring."), func(r *ring.Ring, _ ring.Report) float64 {
+				return float64(len(r.All()))
+			}},
+			{gauge("ring_replicas", "Replicas of each partition."), func(r *ring.Ring, _ ring.Report) float64 {
+				return float64(r.Width())
+			}},
+			{gauge("ring_balance_percent", "Largest deviation of a device from its share."),
+				func(_ *ring.Ring, p ring.Report) float64 { return p.Balance }},
+			{gauge("ring_dispersion_percent", "Partitions whose replicas stand closer together than they must."),
+				func(_ *ring.Ring, p ring.Report) float64 { return p.Dispersion }},
+			{gauge("ring_pending_moves", "Replicas the ring has still to move."),
+				func(_ *ring.Ring, p ring.Report) float64 { return float64(p.Misplaced) }},
 		},
 		repair: repairFigures(),
 	}
@@ -141,23 +181,35 @@ func repairFigures() []repairFigure {
 		return repairFigure{counter("repair_"+name+"_total", help), of}
 	}
 	return []repairFigure{
-		{gauge("repair_misplaced_copies", "Replicas missing or lying elsewhere at the end of the last pass."), func(c *repair.Counters) int64 { return c.Misplaced.Load() }},
-		{gauge("repair_lost_copies", "Damaged replicas without a good one that the last full scrub met."), func(c *repair.Counters) int64 { return c.Lost.Load() }},
+		{gauge("repair_misplaced_copies", "Replicas missing or lying elsewhere at the end of the last pass."),
+			func(c *repair.Counters) int64 { return c.Misplaced.Load() }},
+		{gauge("repair_lost_copies", "Damaged replicas without a good one that the last full scrub met."),
+			func(c *repair.Counters) int64 { return c.Lost.Load() }},
 		c("replicated_blobs", "Replicas made.", func(c *repair.Counters) int64 { return c.ReplicatedBlobs.Load() }),
-		c("replicated_bytes", "Bytes of replicas made.", func(c *repair.Counters) int64 { return c.ReplicatedBytes.Load() }),
-		c("removed_copies", "Replicas given up because all their places have one.", func(c *repair.Counters) int64 { return c.RemovedReplicas.Load() }),
-		c("replicate_failed", "Replicas that could not be made.", func(c *repair.Counters) int64 { return c.ReplicateFailed.Load() }),
+		c("replicated_bytes", "Bytes of replicas made.",
+			func(c *repair.Counters) int64 { return c.ReplicatedBytes.Load() }),
+		c("removed_copies", "Replicas given up because all their places have one.",
+			func(c *repair.Counters) int64 { return c.RemovedReplicas.Load() }),
+		c("replicate_failed", "Replicas that could not be made.",
+			func(c *repair.Counters) int64 { return c.ReplicateFailed.Load() }),
 		c("scrubbed_blobs", "Replicas verified.", func(c *repair.Counters) int64 { return c.AuditedBlobs.Load() }),
 		c("scrubbed_bytes", "Bytes verified.", func(c *repair.Counters) int64 { return c.AuditedBytes.Load() }),
 		c("scrub_passes", "Full scrubs.", func(c *repair.Counters) int64 { return c.AuditPasses.Load() }),
 		c("corrupt_copies", "Damaged replicas found.", func(c *repair.Counters) int64 { return c.Corrupt.Load() }),
-		c("quarantined_copies", "Damaged replicas set aside.", func(c *repair.Counters) int64 { return c.Quarantined.Load() }),
-		c("repaired_copies", "Damaged replicas replaced by good ones.", func(c *repair.Counters) int64 { return c.Repaired.Load() }),
-		c("unrepairable_copies", "Damaged replicas with no good one to take from.", func(c *repair.Counters) int64 { return c.Unrepairable.Load() }),
-		c("collected_blobs", "Blobs of deleted objects removed.", func(c *repair.Counters) int64 { return c.CollectedBlobs.Load() }),
-		c("orphans_removed", "Blobs removed that no object ever referred to.", func(c *repair.Counters) int64 { return c.OrphansRemoved.Load() }),
-		c("compacted_bytes", "Bytes returned by compaction.", func(c *repair.Counters) int64 { return c.CompactReclaimed.Load() }),
-		c("errors", "Rounds of background work that ended with an error.", func(c *repair.Counters) int64 { return c.Errors.Load() }),
+		c("quarantined_copies", "Damaged replicas set aside.",
+			func(c *repair.Counters) int64 { return c.Quarantined.Load() }),
+		c("repaired_copies", "Damaged replicas replaced by good ones.",
+			func(c *repair.Counters) int64 { return c.Repaired.Load() }),
+		c("unrepairable_copies", "Damaged replicas with no good one to take from.",
+			func(c *repair.Counters) int64 { return c.Unrepairable.Load() }),
+		c("collected_blobs", "Blobs of deleted objects removed.",
+			func(c *repair.Counters) int64 { return c.CollectedBlobs.Load() }),
+		c("orphans_removed", "Blobs removed that no object ever referred to.",
+			func(c *repair.Counters) int64 { return c.OrphansRemoved.Load() }),
+		c("compacted_bytes", "Bytes returned by compaction.",
+			func(c *repair.Counters) int64 { return c.CompactReclaimed.Load() }),
+		c("errors", "Rounds of background work that ended with an error.",
+			func(c *repair.Counters) int64 { return c.Errors.Load() }),
 	}
 }
 

@@ -24,8 +24,9 @@ func (s *Server) openAdmin(ctx context.Context) error {
 	c := adminapi.Config{
 		NotReady: s.notReady, Limits: s.warnings, Pprof: s.cfg.Pprof, Hosts: s.cfg.AdminHosts, Logger: log,
 		Metrics: promhttp.HandlerFor(s.registry, promhttp.HandlerOpts{
-			ErrorLog:      slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
-			ErrorHandling: promhttp.ContinueOnError, // if the store is damaged, serve the metrics that are still available
+			ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelWarn),
+			// if the store is damaged, serve the metrics that are still available
+			ErrorHandling: promhttp.ContinueOnError,
 		}),
 	}
 	if host, _, err := net.SplitHostPort(s.cfg.AdminListen); err == nil {
@@ -65,8 +66,8 @@ func (s *Server) enableAdmin() {
 
 // notReady collects the reasons why requests cannot be served.
 func (s *Server) notReady() (reasons []string) {
-	// server.json must exist before the server counts as ready, because a user who has waited for that may run a command
-	// that reads the file.
+	// server.json must exist before the server counts as ready, because a user who has waited for that may run a
+	// command that reads the file.
 	if !s.announced.Load() {
 		return []string{"starting"}
 	}

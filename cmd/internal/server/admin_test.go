@@ -32,10 +32,15 @@ func TestAdminConnectionsAreBounded(t *testing.T) {
 		defer conn.Close()
 		open = append(open, conn)
 	}
-	if _, err := open[39].Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) { // closed in its turn
+	// closed in its turn
+	if _, err := open[39].Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the last of 40 connections: %v", err)
 	}
-	from := &http.Transport{DialContext: (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).DialContext, DisableKeepAlives: true}
+	from := &http.Transport{
+		DialContext: (&net.Dialer{
+			LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)},
+		}).DialContext, DisableKeepAlives: true,
+	}
 	resp, err := (&http.Client{Transport: from, Timeout: 30 * time.Second}).Get("http://127.0.0.1:" + port + "/healthz")
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +62,9 @@ func TestReadyNamesFailedDevices(t *testing.T) {
 		c.Data = append(c.Data, t.TempDir())
 	}
 	r := start(t, c)
-	admin := adminapi.NewClient(func(ctx context.Context) (net.Conn, error) { return datadir.DialAdmin(ctx, c.Data[0]) })
+	admin := adminapi.NewClient(func(ctx context.Context) (net.Conn, error) {
+		return datadir.DialAdmin(ctx, c.Data[0])
+	})
 	defer admin.Close()
 	testutil.Eventually(t, "the server is ready", func() bool {
 		resp := testutil.MustGet(http.Get(r.Info().Admin + "/readyz"))(t)
@@ -77,7 +84,8 @@ func TestReadyNamesFailedDevices(t *testing.T) {
 		}
 		text, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		if resp.StatusCode != http.StatusOK || strings.Contains(string(text), "device 3 at "+filepath.Clean(c.Data[2])) != step.away {
+		if resp.StatusCode != http.StatusOK ||
+			strings.Contains(string(text), "device 3 at "+filepath.Clean(c.Data[2])) != step.away {
 			t.Errorf("after %s /readyz says %d %s", step.verb, resp.StatusCode, text)
 		}
 	}
@@ -99,11 +107,13 @@ func TestAdminCallsReachTheServices(t *testing.T) {
 	if p, err := c.Plan(ctx, adminapi.Change{Verb: "add", Device: &want}); err != nil || p.Moves == 0 {
 		t.Errorf("Plan = %+v, %v; want moves to the new device", p, err)
 	}
-	if d, err := c.AddDevice(ctx, want); err != nil || d.ID != 2 || d.Path != want.Path || d.Zone != "z" || d.Weight != 2 {
+	if d, err := c.AddDevice(ctx, want); err != nil || d.ID != 2 || d.Path != want.Path || d.Zone != "z" ||
+		d.Weight != 2 {
 		t.Errorf("AddDevice = %+v, %v; want device 2 with %+v", d, err, want)
 	}
 	testutil.MustGet(c.AddDevice(ctx, adminapi.NewDevice{Path: t.TempDir()}))(t)
-	for _, step := range [][2]string{{"weight", "active"}, {"drain", "draining"}, {"activate", "active"}, {"fail", "failed"}, {"remove", "failed"}} {
+	for _, step := range [][2]string{{"weight", "active"}, {"drain", "draining"}, {"activate", "active"},
+		{"fail", "failed"}, {"remove", "failed"}} {
 		d, err := c.ChangeDevice(ctx, adminapi.Change{Verb: step[0], ID: 2, Weight: 3})
 		if err != nil || d.ID != 2 || d.Weight != 3 || d.State != step[1] {
 			t.Errorf("%s returned %+v, %v; want device 2 with weight 3, %s", step[0], d, err, step[1])
@@ -113,14 +123,17 @@ func TestAdminCallsReachTheServices(t *testing.T) {
 		t.Errorf("Ring = %+v, %v; want the devices 1 and 3", ring, err)
 	}
 
-	root, err := c.CreateAccount(ctx, adminapi.NewAccount{Name: "ann", AccessKeyID: "AKIDANN", SecretAccessKey: "ann-secret"})
+	root, err := c.CreateAccount(ctx, adminapi.NewAccount{
+		Name: "ann", AccessKeyID: "AKIDANN", SecretAccessKey: "ann-secret",
+	})
 	if err != nil || root.Name != "ann" || root.SecretAccessKey != "ann-secret" {
 		t.Errorf("CreateAccount = %+v, %v; want ann with her secret", root, err)
 	}
 	if all, err := c.ListQuotas(ctx); err != nil || all == nil || len(all) != 0 {
 		t.Errorf("ListQuotas = %+v, %v; want an empty list", all, err)
 	}
-	if q, err := c.SetQuota(ctx, adminapi.Quota{Bucket: "bucket", MaxBytes: 9}); err != nil || q.Bucket != "bucket" || q.MaxBytes != 9 {
+	if q, err := c.SetQuota(ctx, adminapi.Quota{Bucket: "bucket", MaxBytes: 9}); err != nil || q.Bucket != "bucket" ||
+		q.MaxBytes != 9 {
 		t.Errorf("SetQuota = %+v, %v; want 9 bytes for the bucket", q, err)
 	}
 	if q, err := c.Quota(ctx, "", root.AccountID); err != nil || q.AccountID != root.AccountID {

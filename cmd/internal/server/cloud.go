@@ -47,12 +47,15 @@ func (s *Server) openCompute(ctx context.Context) error {
 	}
 	s.images = images
 	c := controlplane.Config{
-		Store: s.store, Network: s.networks, IAM: s.iam, Objects: images, Upload: images.Upload, Inspector: diskimage.Inspector{}, Logger: s.log.With("part", "compute"),
-		Scratch: s.scratchDir(), Quotas: records.Quotas{Instances: int64(s.cfg.QuotaInstances), VCPUs: int64(s.cfg.QuotaVCPUs), Volumes: int64(s.cfg.QuotaVolumes)},
-		Visible: s.cfg.TerminatedFor, Types: typesOf(s.types), Keys: keyPair, Controllers: &s.controllers,
+		Store: s.store, Network: s.networks, IAM: s.iam, KMS: s.keys, Types: typesOf(s.types), Keys: keyPair,
+		Objects: images, Upload: images.Upload, Inspector: diskimage.Inspector{}, Scratch: s.scratchDir(),
+		Disabled: s.hostCalls.WhyNoHost, Unresponsive: s.hostCalls.Unreachable,
+		Console: s.hostCalls.Console, Screenshot: s.hostCalls.Screenshot,
+		Visible: s.cfg.TerminatedFor, Logger: s.log.With("part", "compute"), Controllers: &s.controllers,
+		Quotas: records.Quotas{
+			Instances: int64(s.cfg.QuotaInstances), VCPUs: int64(s.cfg.QuotaVCPUs), Volumes: int64(s.cfg.QuotaVolumes),
+		},
 	}
-	c.Disabled, c.Console, c.Screenshot, c.KMS = s.hostCalls.WhyNoHost, s.hostCalls.Console, s.hostCalls.Screenshot, s.keys
-	c.Unresponsive = s.hostCalls.Unreachable
 	if s.compute, err = controlplane.Open(ctx, c); err != nil {
 		return err
 	}

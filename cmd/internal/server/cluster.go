@@ -34,8 +34,8 @@ func (s *Server) resumeNode(ctx context.Context) error {
 func (s *Server) openCluster(ctx context.Context) error {
 	s.cluster = cluster.New(cluster.Config{
 		Node: s.node, Ring: s.devices.Manager, Repairer: s.repairer, Hosts: s.compute.Hosting,
-		RevokeBlobLeases: s.objects.Leases.Revoke, Version: buildinfo.Read().Version, Logger: s.log.With("part", "cluster"),
-		Controllers: &s.controllers,
+		RevokeBlobLeases: s.objects.Leases.Revoke, Version: buildinfo.Read().Version,
+		Logger: s.log.With("part", "cluster"), Controllers: &s.controllers,
 	})
 	return s.cluster.RemoveFormerHosts(ctx)
 }

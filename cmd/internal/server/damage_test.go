@@ -42,8 +42,8 @@ func damageSettings(dir string) config.Config {
 	return c
 }
 
-// realDirectory makes a data directory as a server leaves it when it is killed: after several starts, with objects of all sizes, some
-// of them encrypted.
+// realDirectory makes a data directory as a server leaves it when it is killed: after several starts, with objects of
+// all sizes, some of them encrypted.
 func realDirectory(t *testing.T) (dir string, objects map[string][]byte) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
@@ -107,7 +107,9 @@ func filesOf(t *testing.T, dir string) map[string][]byte {
 }
 
 // damageFile does one of the things that happen to a file, or to two, and says what.
-func damageFile(t *testing.T, rng *rand.Rand, dir string, names []string, files map[string][]byte) (damaged []string, what string) {
+func damageFile(
+	t *testing.T, rng *rand.Rand, dir string, names []string, files map[string][]byte,
+) (damaged []string, what string) {
 	t.Helper()
 	name := names[rng.IntN(len(names))]
 	damaged = []string{name}
@@ -130,7 +132,8 @@ func damageFile(t *testing.T, rng *rand.Rand, dir string, names []string, files 
 	case kind == 3: // the ends of two files of a kind change places
 		other := name
 		for _, n := range names {
-			if n != name && filepath.Ext(n) == filepath.Ext(name) && filepath.Dir(n) == filepath.Dir(name) && len(files[n]) > 0 {
+			if n != name && filepath.Ext(n) == filepath.Ext(name) && filepath.Dir(n) == filepath.Dir(name) &&
+				len(files[n]) > 0 {
 				other = n
 			}
 		}
@@ -152,9 +155,10 @@ func damageFile(t *testing.T, rng *rand.Rand, dir string, names []string, files 
 	return damaged, fmt.Sprintf("%s at %d of %d", what, at, len(files[name]))
 }
 
-// TestDamagedDirectory hurts the files of a real data directory, one at a time, and starts the server on it. Each answered object is
-// served as it was, or what is wrong is said: by the start, which then costs nothing, or by an error for that object. No
-// object ever seems not to exist, and nothing that holds it is removed. "make damage" tries thousands.
+// TestDamagedDirectory hurts the files of a real data directory, one at a time, and starts the server on it. Each
+// answered object is served as it was, or what is wrong is said: by the start, which then costs nothing, or by an error
+// for that object. No object ever seems not to exist, and nothing that holds it is removed. "make damage" tries
+// thousands.
 func TestDamagedDirectory(t *testing.T) {
 	dir, objects := realDirectory(t)
 	files := filesOf(t, dir)
@@ -188,7 +192,8 @@ func TestDamagedDirectory(t *testing.T) {
 				}
 			}
 			if failed, again := serveDamaged(t, work, objects); again != nil || failed > 0 {
-				t.Errorf("case %d, %s: %s: after the refused start the file was put back: %d objects cannot be read, %v (refused: %v)", n, damaged[0], what, failed, again, err)
+				t.Errorf("case %d, %s: %s: after the refused start the file was put back: "+
+					"%d objects cannot be read, %v (refused: %v)", n, damaged[0], what, failed, again, err)
 			}
 		case failed > 0:
 			partly++
@@ -199,13 +204,14 @@ func TestDamagedDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	t.Logf("%d files, %d objects: %d starts refused, %d served with errors for some objects, %d served all", len(names), len(objects), refused, partly, whole)
+	t.Logf("%d files, %d objects: %d starts refused, %d served with errors for some objects, %d served all", len(names),
+		len(objects), refused, partly, whole)
 }
 
 var errLost = errors.New("lost without a word")
 
-// serveDamaged starts a server, has it collect what it takes for garbage, and reads all objects. It returns how many were
-// refused.
+// serveDamaged starts a server, has it collect what it takes for garbage, and reads all objects. It returns how many
+// were refused.
 func serveDamaged(t *testing.T, dir string, objects map[string][]byte) (failed int, err error) {
 	t.Helper()
 	log := new(bytes.Buffer)
@@ -231,7 +237,8 @@ func serveDamaged(t *testing.T, dir string, objects map[string][]byte) (failed i
 		case err == nil && bytes.Equal(have, want):
 		case err == nil:
 			return failed, fmt.Errorf("%w: %s came with other bytes", errLost, key)
-		case errors.As(err, &api) && api.ErrorCode() != "InternalError" && api.ErrorCode() != "ServiceUnavailable" && api.ErrorCode() != "SlowDown":
+		case errors.As(err, &api) && api.ErrorCode() != "InternalError" && api.ErrorCode() != "ServiceUnavailable" &&
+			api.ErrorCode() != "SlowDown":
 			return failed, fmt.Errorf("%w: %s: %s\n%s", errLost, key, api.ErrorCode(), log)
 		default:
 			failed++

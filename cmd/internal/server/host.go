@@ -41,8 +41,8 @@ func (s *Server) Hypervisor() string {
 	return "off   (--hypervisor libvirt, as root, runs instances)"
 }
 
-// scratchDir returns the directory for images while they are imported. Files that a crash has left there are removed when
-// the instances are opened.
+// scratchDir returns the directory for images while they are imported. Files that a crash has left there are removed
+// when the instances are opened.
 func (s *Server) scratchDir() string { return filepath.Join(s.dir.Path(), "scratch") }
 
 // startHost starts to open the agent in the background.
@@ -83,9 +83,10 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 		}
 	}()
 	c := agent.Config{
-		Host: s.dir.ID(), Zones: s.cfg.ZoneNames(), Region: s.cfg.Region, Dir: s.instanceDir(), Store: s.store, Compute: s.compute,
-		Network: s.networks, Hypervisor: driver, Objects: s.images, Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor,
-		MemoryMiB: s.cfg.HostMemory >> 20, Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
+		Host: s.dir.ID(), Zones: s.cfg.ZoneNames(), Region: s.cfg.Region, Dir: s.instanceDir(), Store: s.store,
+		Compute: s.compute, Network: s.networks, Hypervisor: driver, Objects: s.images,
+		Logger: s.log.With("part", "agent"), Kind: s.cfg.Hypervisor, MemoryMiB: s.cfg.HostMemory >> 20,
+		Overcommit: s.cfg.VCPUOvercommit, IAM: s.iam, RoleRotation: s.cfg.RoleRotation,
 		Address: s.hostCalls.Address, Lease: s.cfg.HostLease, Keeper: []string{"/proc/self/exe", "fence"},
 		Controllers: &s.controllers,
 	}
@@ -123,8 +124,9 @@ func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet
 			secret = key // all nodes have the same
 		}
 		return netfw.Open(ctx, netfw.Config{
-			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: tokenKey, Masquerade: !s.cfg.PublicRouted,
-			Services: s.hostServices(), Sockets: s.limits.GuestSockets, TunnelSecret: secret, Log: s.log.With("part", "netfw"),
+			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: tokenKey,
+			Masquerade: !s.cfg.PublicRouted, Services: s.hostServices(), Sockets: s.limits.GuestSockets,
+			TunnelSecret: secret, Log: s.log.With("part", "netfw"),
 		})
 	}
 }

@@ -24,7 +24,8 @@ func (s *Server) openIAM(ctx context.Context) error {
 		Store: s.store, Sealer: s.sealer, Logger: s.log.With("part", "iam"), PlainHTTP: s.cfg.OIDCPlainHTTP,
 		ProviderAddresses: prefixes(s.cfg.OIDCAddresses),
 		Root: iam.RootOptions{
-			AccessKeyID: s.cfg.RootAccessKeyID, Secret: iam.NewSecret(s.cfg.RootSecretAccessKey), AccountID: s.cfg.RootAccountID,
+			AccessKeyID: s.cfg.RootAccessKeyID, Secret: iam.NewSecret(s.cfg.RootSecretAccessKey),
+			AccountID: s.cfg.RootAccountID,
 		},
 	})
 	if err != nil {
@@ -35,7 +36,10 @@ func (s *Server) openIAM(ctx context.Context) error {
 }
 
 func (s *Server) openKeys(ctx context.Context) (err error) {
-	s.keys, err = kms.Open(ctx, kms.Config{Store: s.store, Sealer: s.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms"), Controllers: &s.controllers})
+	s.keys, err = kms.Open(ctx, kms.Config{
+		Store: s.store, Sealer: s.sealer, Region: s.cfg.Region, Logger: s.log.With("part", "kms"),
+		Controllers: &s.controllers,
+	})
 	if err != nil {
 		return err
 	}

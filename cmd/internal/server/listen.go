@@ -35,7 +35,8 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	s.onClose("admin listener", s.adminListener.Close)
 	s.info.Admin = "http://" + reachable(s.adminListener.Addr())
 	if a, ok := s.adminListener.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
-		s.log.Warn("metrics can be read beyond this machine without a key: keep the admin listener on a private network", "address", a)
+		s.log.Warn("metrics can be read beyond this machine without a key: "+
+			"keep the admin listener on a private network", "address", a)
 	}
 	return nil
 }
@@ -75,10 +76,10 @@ func (s *Server) openFront(context.Context) (err error) {
 	s.requests = observe.NewRequests("s3")
 	log := s.log.With("part", "s3")
 	s.s3, err = s3api.New(s3api.Config{
-		Objects: s.objects, IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion, DisableV2: s.cfg.SigV4Only, Domains: s.cfg.Domains,
-		CustomerKeysNeedTLS: s.cfg.CustomerKeysTLS,
-		Observer:            s.observers(s.requests, log), Logger: log,
-		WebsiteDomains: s.cfg.WebsiteDomains, Dialect: s.dialect(),
+		Objects: s.objects, IAM: s.iam, Region: s.cfg.Region, StrictRegion: s.cfg.StrictRegion,
+		DisableV2: s.cfg.SigV4Only, Domains: s.cfg.Domains, CustomerKeysNeedTLS: s.cfg.CustomerKeysTLS,
+		Observer: s.observers(s.requests, log), Logger: log, WebsiteDomains: s.cfg.WebsiteDomains,
+		Dialect: s.dialect(),
 	})
 	if err != nil {
 		return err
@@ -93,7 +94,8 @@ func (s *Server) openFront(context.Context) (err error) {
 	})
 	if err == nil && s.websiteListener != nil {
 		s.website, err = httpd.New(httpd.Config{
-			Handler: router.WhenCaughtUp(s.s3.WebsiteHandler()), Broken: s.s3.Broken, Busy: s.s3.Busy(), ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
+			Handler: router.WhenCaughtUp(s.s3.WebsiteHandler()), Broken: s.s3.Broken, Busy: s.s3.Busy(),
+			ServerName: s3api.ServerName, Clients: s.clients, Logger: log,
 		})
 	}
 	return err

@@ -1,14 +1,14 @@
-// Package server connects the parts of the server. It opens them in the order of their dependencies, listens for requests,
-// and closes the parts in reverse order.
+// Package server connects the parts of the server. It opens them in the order of their dependencies, listens for
+// requests, and closes the parts in reverse order.
 //
-//	data directory -> addresses -> admin API -> store -> identities -> keys -> ring and devices -> objects -> repair ->
-//	networks -> instances -> agent of this host -> S3, EC2
+//	data directory -> listeners -> admin API -> node -> store -> identities -> keys -> ring and devices -> objects ->
+//	repair -> networks -> instances -> agent of this host -> audit -> front ends -> coordinator
 //
 // Open returns a server whose parts all work, or an error, and then nothing stays open. Requests are served only after
 // that, but the admin API reports the state of the server from the beginning to the end. Run returns when every request
 // has ended or its connection was closed, every background task has stopped, and everything is closed. The server also
-// starts if a device is missing, as long as there is a quorum for writes, and if the hypervisor is missing, which it waits
-// for in the background.
+// starts if a device is missing, as long as there is a quorum for writes, and if the hypervisor is missing, which it
+// waits for in the background.
 //
 // The package only opens, connects and closes. Rules and background work belong to the packages that it connects.
 package server
@@ -219,8 +219,8 @@ func (s *Server) serveAll() error {
 	return errors.Join(err, <-ended)
 }
 
-// drain waits for running requests. After the shutdown timeout it closes their connections, which is no error. If force is
-// closed, it closes them at once and returns ErrForced.
+// drain waits for running requests. After the shutdown timeout it closes their connections, which is no error. If force
+// is closed, it closes them at once and returns ErrForced.
 func (s *Server) drain(force <-chan struct{}) error {
 	// The cause says why the wait ended.
 	ctx, cancel := context.WithCancelCause(context.Background())

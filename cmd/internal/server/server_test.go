@@ -92,12 +92,15 @@ func (r *running) client(t *testing.T) *s3.Client {
 	t.Cleanup(tr.CloseIdleConnections)
 	return s3.New(s3.Options{
 		Region: "us-east-1", BaseEndpoint: aws.String(r.Info().Endpoint), UsePathStyle: true, RetryMaxAttempts: 1,
-		Credentials: credentials.NewStaticCredentialsProvider(accessKey, secretKey, ""), HTTPClient: &http.Client{Transport: tr},
+		Credentials: credentials.NewStaticCredentialsProvider(accessKey, secretKey, ""),
+		HTTPClient:  &http.Client{Transport: tr},
 	})
 }
 
 func put(c *s3.Client, key string, body []byte) error {
-	_, err := c.PutObject(context.Background(), &s3.PutObjectInput{Bucket: aws.String("bucket"), Key: &key, Body: bytes.NewReader(body)})
+	_, err := c.PutObject(context.Background(), &s3.PutObjectInput{
+		Bucket: aws.String("bucket"), Key: &key, Body: bytes.NewReader(body),
+	})
 	return err
 }
 
@@ -204,7 +207,8 @@ func (r *running) upload(t *testing.T, key string) (*slow, chan error) {
 func withBucket(t *testing.T, c config.Config) *running {
 	t.Helper()
 	r := start(t, c)
-	if _, err := r.client(t).CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: aws.String("bucket")}); err != nil {
+	if _, err := r.client(t).CreateBucket(context.Background(),
+		&s3.CreateBucketInput{Bucket: aws.String("bucket")}); err != nil {
 		t.Fatal(err)
 	}
 	return r
@@ -296,9 +300,12 @@ func TestKeyIsLookedUpBeforeTheBody(t *testing.T) {
 			t.Fatal(err)
 		}
 		now := time.Now().UTC()
-		fmt.Fprintf(c, "POST / HTTP/1.1\r\nHost: a\r\nContent-Type: application/x-www-form-urlencoded\r\nContent-Length: 1000000\r\nX-Amz-Date: %s\r\n"+
-			"Authorization: AWS4-HMAC-SHA256 Credential=AKIDOFNOBODY00000001/%s/us-east-1/%s/aws4_request, SignedHeaders=host;x-amz-date, Signature=%s\r\n\r\n%s",
-			now.Format("20060102T150405Z"), now.Format("20060102"), service, strings.Repeat("0", 64), strings.Repeat("x", 10_000))
+		fmt.Fprintf(c, "POST / HTTP/1.1\r\nHost: a\r\nContent-Type: "+
+			"application/x-www-form-urlencoded\r\nContent-Length: 1000000\r\nX-Amz-Date: %s\r\n"+
+			"Authorization: AWS4-HMAC-SHA256 Credential=AKIDOFNOBODY00000001/%s/us-east-1/%s/aws4_request, "+
+			"SignedHeaders=host;x-amz-date, Signature=%s\r\n\r\n%s",
+			now.Format("20060102T150405Z"), now.Format("20060102"), service, strings.Repeat("0",
+				64), strings.Repeat("x", 10_000))
 		_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 		response, err := io.ReadAll(c)
 		if !strings.Contains(string(response), want) {
@@ -396,7 +403,8 @@ func TestFailedOpenLeavesNothingOpen(t *testing.T) {
 	}
 }
 
-// TestInstanceTypes: what is wrong with a file of instance types is said at the start, by the names of file, type and field.
+// TestInstanceTypes: what is wrong with a file of instance types is said at the start, by the names of file, type and
+// field.
 func TestInstanceTypes(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "types.yaml")
 	for text, want := range map[string]string{
@@ -421,7 +429,8 @@ func TestInstanceTypes(t *testing.T) {
 	}
 	c := settings(t.TempDir())
 	c.InstanceTypes = filepath.Join(t.TempDir(), "absent")
-	if _, err := server.Open(context.Background(), c, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "instance-types") {
+	if _, err := server.Open(context.Background(), c, slog.New(slog.DiscardHandler)); err == nil ||
+		!strings.Contains(err.Error(), "instance-types") {
 		t.Errorf("absent file: %v", err)
 	}
 }
@@ -435,7 +444,8 @@ func canceled() context.Context {
 func TestSecondServerOnADirectoryIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	r := start(t, settings(dir))
-	if _, err := server.Open(context.Background(), settings(dir), slog.New(slog.DiscardHandler)); !errors.Is(err, datadir.ErrInUse) {
+	if _, err := server.Open(context.Background(), settings(dir), slog.New(slog.DiscardHandler)); !errors.Is(err,
+		datadir.ErrInUse) {
 		t.Errorf("second server: %v", err)
 	}
 	r.stop()
@@ -464,7 +474,8 @@ func TestAccessLog(t *testing.T) {
 	}
 	log := r.log.String()
 	for _, want := range []string{
-		"op=PutObject status=200", "in=10", `key="a key"`, "bucket=bucket", "access_key=" + accessKey, "op=GetObject status=404", "code=NoSuchKey", "req=",
+		"op=PutObject status=200", "in=10", `key="a key"`, "bucket=bucket", "access_key=" + accessKey,
+		"op=GetObject status=404", "code=NoSuchKey", "req=",
 	} {
 		if !strings.Contains(log, want) {
 			t.Errorf("the log has no %s:\n%s", want, log)

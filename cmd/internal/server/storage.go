@@ -22,14 +22,18 @@ func (s *Server) openDir(context.Context) (err error) {
 	}
 	s.onClose("data directory", s.dir.Close)
 	if _, err := os.Stat(s.dir.Store()); errors.Is(err, fs.ErrNotExist) && !s.dir.Started() && s.cfg.Join == "" {
-		s.log.Info("new server: the data directory was empty; if it should not be, stop and mount its disk", "data", s.cfg.Data[0])
+		s.log.Info("new server: the data directory was empty; if it should not be, stop and mount its disk", "data",
+			s.cfg.Data[0])
 	}
 	return os.RemoveAll(s.dir.Snapshots()) // left by a killed process
 }
 
 func (s *Server) openStore(ctx context.Context) (err error) {
-	c := datadir.StoreConfig{Engine: local.Default(""), DataDirs: s.cfg.Data, Replicas: s.cfg.StoreReplicas, Logger: s.log}
-	c.Engine.WatchBytes = 16 << 20 // a launch of 5,000 instances, so that a host that falls behind need not list all rows again
+	c := datadir.StoreConfig{
+		Engine: local.Default(""), DataDirs: s.cfg.Data, Replicas: s.cfg.StoreReplicas, Logger: s.log,
+	}
+	// a launch of 5,000 instances, so that a host that falls behind need not list all rows again
+	c.Engine.WatchBytes = 16 << 20
 	c.Engine.CacheBytes, c.Engine.OpenFiles = s.cfg.CacheSize, s.limits.StoreFiles
 	if s.storeFiles, err = datadir.OpenStore(ctx, s.dir, c); err != nil {
 		return err

@@ -15,7 +15,8 @@ func typesOf(catalogue *instancetype.Catalogue) func(string) (compute.InstanceTy
 			return compute.InstanceType{}, false
 		}
 		return compute.InstanceType{
-			Name: t.Name, VCPUs: t.VCPUs, MemoryMiB: t.MemoryMiB, Architectures: t.Architectures, Credits: t.DefaultCredits(),
+			Name: t.Name, VCPUs: t.VCPUs, MemoryMiB: t.MemoryMiB, Architectures: t.Architectures,
+			Credits: t.DefaultCredits(),
 		}, true
 	}
 }

@@ -56,7 +56,8 @@ func ensure(dir, certFile, keyFile string, names []string, now time.Time) error 
 		return fmt.Errorf("tls: authority: %w", err)
 	}
 	cert, _, err := loadPair(certFile, keyFile)
-	if err == nil && now.Before(cert.NotAfter.Add(-renewBefore)) && sameNames(cert, names) && cert.CheckSignatureFrom(ca) == nil {
+	if err == nil && now.Before(cert.NotAfter.Add(-renewBefore)) && sameNames(cert, names) &&
+		cert.CheckSignatureFrom(ca) == nil {
 		return nil
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -102,8 +103,8 @@ func makeCA(dir string, now time.Time) (*x509.Certificate, *ecdsa.PrivateKey, er
 	return ca, key, err
 }
 
-// template returns what both certificates have in common: a random serial number and the period of validity. It begins an
-// hour early, for clients whose clocks are slow.
+// template returns what both certificates have in common: a random serial number and the period of validity. It begins
+// an hour early, for clients whose clocks are slow.
 func template(name string, now time.Time, life time.Duration) *x509.Certificate {
 	serial := make([]byte, 16)
 	rand.Read(serial)
@@ -182,8 +183,8 @@ func writePair(certFile, keyFile string, certDER []byte, key *ecdsa.PrivateKey) 
 	return datadir.WriteFile(certFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certDER}), 0o644)
 }
 
-// Names returns the names for a self-signed certificate: the loopback names and addresses, the host name, the listener's
-// address or all addresses if it listens on all, and each domain with its buckets.
+// Names returns the names for a self-signed certificate: the loopback names and addresses, the host name, the
+// listener's address or all addresses if it listens on all, and each domain with its buckets.
 func Names(listen string, domains, extra []string) []string {
 	names := []string{"localhost", "127.0.0.1", "::1"}
 	if h, err := os.Hostname(); err == nil && h != "" {

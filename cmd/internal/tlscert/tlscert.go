@@ -1,5 +1,5 @@
-// Package tlscert provides the server's certificate. It comes from files, which may be replaced while the server runs, or
-// from a certificate authority that the server makes in the data directory.
+// Package tlscert provides the server's certificate. It comes from files, which may be replaced while the server runs,
+// or from a certificate authority that the server makes in the data directory.
 //
 // New connections use a changed certificate after at most ten seconds. If the new files cannot be read, the old
 // certificate stays in use. A self-signed certificate is renewed before it expires and when its names change. The
@@ -18,12 +18,13 @@ import (
 // checkEvery is the minimum time between two checks of the files.
 const checkEvery = 10 * time.Second
 
-// Source provides a certificate from a pair of files. It is safe for concurrent use and starts no goroutine: a handshake
-// checks whether the files have changed, if the last check is old enough.
+// Source provides a certificate from a pair of files. It is safe for concurrent use and starts no goroutine: a
+// handshake checks whether the files have changed, if the last check is old enough.
 type Source struct {
 	certFile, keyFile string
-	renew             func(now time.Time) error // replaces the files if necessary; nil for files that the operator provides
-	log               *slog.Logger
+	// replaces the files if necessary; nil for files that the operator provides
+	renew func(now time.Time) error
+	log   *slog.Logger
 
 	mu struct {
 		sync.Mutex

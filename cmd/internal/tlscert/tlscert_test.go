@@ -45,7 +45,8 @@ func TestSelfSignedCoversItsNames(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"localhost", "127.0.0.1", "::1", "s3.test", "bucket.s3.test", "extra.test", "10.9.8.7"} {
+	for _, name := range []string{"localhost", "127.0.0.1", "::1", "s3.test", "bucket.s3.test", "extra.test",
+		"10.9.8.7"} {
 		if _, err := handshake(t, src, CAFile(dir), name); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
