@@ -1,14 +1,14 @@
 #!/bin/sh
 # boto3's list_objects returns another prefix than it was asked for.
 #
-# Expected: boto3 asks for encoded names by itself (encoding-type=url) and decodes them again, so Prefix in the answer is the
+# Expected: boto3 asks for encoded names by itself (encoding-type=url) and decodes them again, so Prefix in the response is the
 # prefix of the request, and every key begins with it. list_objects_v2 and list_object_versions do so.
 # Actual: list_objects decodes keys, markers and common prefixes, but not Prefix. Partitions such as "year=2026/" come back as
 # "year%3D2026/": a program that cuts the prefix off the keys cuts nothing or too much, without an error. Most prefixes have
-# only letters and slashes, which are not encoded, so tests pass. Authors of servers look for the fault in their own answer.
+# only letters and slashes, which are not encoded, so tests pass. Authors of servers look for the fault in their own response.
 # Version: boto3 and botocore 1.45.7.
 # Sources: github.com/boto/boto3/issues/3534, which was not reproduced because the prefix tried had only letters and a slash.
-# That Amazon encodes this element: github.com/aws/aws-sdk-java/issues/611, the same fault in the SDK for Java, mended there.
+# That Amazon encodes this element: github.com/aws/aws-sdk-java/issues/611, the same fault in the SDK for Java, fixed there.
 set -eu
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
@@ -23,7 +23,7 @@ KEY, PREFIX = "year=2026/sales.csv", "year=2026/"
 
 
 class S3(http.server.BaseHTTPRequestHandler):
-    """Answers both kinds of listings as Amazon does."""
+    """Responds to both kinds of listings as Amazon does."""
 
     def do_GET(self):
         query = urllib.parse.parse_qs(urllib.parse.urlsplit(self.path).query)
@@ -47,8 +47,8 @@ s3 = boto3.client("s3", endpoint_url=f"http://127.0.0.1:{server.server_port}", r
                   aws_secret_access_key="secret", config=botocore.config.Config(s3={"addressing_style": "path"}))
 found = {}
 for name in "list_objects", "list_objects_v2":
-    answer = getattr(s3, name)(Bucket="sales", Prefix=PREFIX)
-    key, found[name] = answer["Contents"][0]["Key"], answer["Prefix"]
+    response = getattr(s3, name)(Bucket="sales", Prefix=PREFIX)
+    key, found[name] = response["Contents"][0]["Key"], response["Prefix"]
     print(f"{name}: Prefix {found[name]!r}, key {key!r}, key without prefix {key.removeprefix(found[name])!r}")
 if found != {"list_objects": "year%3D2026/", "list_objects_v2": PREFIX}:
     raise SystemExit("This has changed.")

@@ -2,7 +2,7 @@
 # DomainScreenshot of go-libvirt returns an error although the picture has arrived whole.
 #
 # Expected: the MIME type and no error.
-# Actual: "xdr:DecodeUint: EOF while decoding 4 bytes". The empty packet that ends the stream is decoded as the answer.
+# Actual: "xdr:DecodeUint: EOF while decoding 4 bytes". The empty packet that ends the stream is decoded as the response.
 # Versions: github.com/digitalocean/go-libvirt of 13 October 2026, with libvirt 9.0.
 # Source: requestStream in its rpc.go.
 set -eu

@@ -1,12 +1,12 @@
 #!/bin/sh
-# The AWS SDK for Go v2 loses complete, correct answers of a server that is near.
+# The AWS SDK for Go v2 loses complete, correct responses of a server that is near.
 #
-# Expected: a request succeeds when its answer arrives whole. "use of closed network connection" then means that the server
+# Expected: a request succeeds when its response arrives whole. "use of closed network connection" then means that the server
 # or the network has closed something.
-# Actual: the SDK closes it. It closes the request's body as soon as the answer begins. If net/http has not finished with that
-# body, it is told of a failed write and drops the connection under the answer. A server on the same machine or network is
+# Actual: the SDK closes it. It closes the request's body as soon as the response begins. If net/http has not finished with that
+# body, it is told of a failed write and drops the connection under the response. A server on the same machine or network is
 # quick enough for that. The SDK tries again, so it mostly shows as slowness and repeated requests.
-# Versions: smithy-go up to v1.31.0, seen with EC2, S3 and SQS; mended in v1.31.2 of 17 December 2026.
+# Versions: smithy-go up to v1.31.0, seen with EC2, S3 and SQS; fixed in v1.31.2 of 17 December 2026.
 # Sources: the changelog of smithy-go v1.31.2 ("WriteTo on a closed request body"). In github.com/aws/aws-sdk-go-v2/pull/2949
 # the early closing was still held to have no effect on such requests.
 set -eu
@@ -40,14 +40,14 @@ func (c busy) Write(p []byte) (int, error) {
 }
 
 func main() {
-	answer := `{"QueueUrls":[` + strings.Repeat(`"https://sqs.example/1/queue",`, 999) + `"https://sqs.example/1/last"]}`
+	response := `{"QueueUrls":[` + strings.Repeat(`"https://sqs.example/1/queue",`, 999) + `"https://sqs.example/1/last"]}`
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		io.Copy(io.Discard, r.Body) // the request has arrived whole before the answer begins
-		w.Header().Set("Content-Length", fmt.Sprint(len(answer)))
-		io.WriteString(w, answer[:9000])
+		io.Copy(io.Discard, r.Body) // the request has arrived whole before the response begins
+		w.Header().Set("Content-Length", fmt.Sprint(len(response)))
+		io.WriteString(w, response[:9000])
 		w.(http.Flusher).Flush()
 		time.Sleep(2 * time.Second)
-		io.WriteString(w, answer[9000:])
+		io.WriteString(w, response[9000:])
 	}))
 	dial := func(_ context.Context, network, address string) (net.Conn, error) {
 		c, err := net.Dial(network, address)

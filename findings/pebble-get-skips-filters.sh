@@ -1,7 +1,7 @@
 #!/bin/sh
 # DB.Get of Pebble reads a block of rows for an absent key, although every level has a Bloom filter.
 #
-# Expected: with a FilterPolicy on all levels, a Get of an absent key is answered by the filters.
+# Expected: with a FilterPolicy on all levels, a Get of an absent key is decided by the filters.
 # Actual: the filters of the last level are written, but Get never reads them. That level has most of the data. A store that
 # checks whether a new id is taken reads a block for each id. A small test does not show it: its tables are in level 0.
 # An iterator with UseL6Filters and SeekPrefixGE does use them. Get has no such option.
@@ -48,7 +48,7 @@ func main() {
 		for i := 1; i < 2000; i += 2 {
 			find(key(i))
 		}
-		fmt.Printf("%s: filters answer %d of 1000\n", name, db.Metrics().Filter.Hits-before)
+		fmt.Printf("%s: filters reject %d of 1000\n", name, db.Metrics().Filter.Hits-before)
 	}
 	get := func(k []byte) {
 		if _, _, err := db.Get(k); err != pebble.ErrNotFound {
@@ -70,5 +70,5 @@ func main() {
 GO
 { go mod init finding && go get github.com/cockroachdb/pebble/v2@v2.1.7 && go mod tidy && go build -o finding .; } 2> log || { cat log; exit 1; }
 ./finding 2> log | tee out
-grep -q "Get, level 0: filters answer 9.. " out && grep -q "Get, level 6: filters answer 0 " out &&
-	grep -q "iterator, level 6: filters answer 9.. " out || { echo "This has changed."; exit 1; }
+grep -q "Get, level 0: filters reject 9.. " out && grep -q "Get, level 6: filters reject 0 " out &&
+	grep -q "iterator, level 6: filters reject 9.. " out || { echo "This has changed."; exit 1; }
