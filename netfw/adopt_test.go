@@ -4,7 +4,6 @@ package netfw_test
 
 import (
 	"context"
-	rtnl "github.com/vishvananda/netlink"
 	"net"
 	"net/netip"
 	"os"
@@ -16,11 +15,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/aureole-cloud/aureole/netfw"
-	"github.com/aureole-cloud/aureole/netfw/link"
+	rtnl "github.com/vishvananda/netlink"
+
 	"github.com/google/nftables/binaryutil"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
+	"github.com/aureole-cloud/aureole/netfw"
+	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
 // flood sends packets to a port of another guest as fast as it goes, until stopped, and returns how many.
@@ -48,13 +51,13 @@ func (g *guest) flood(to string, port uint16) (stop func() int64) {
 func generation(t *testing.T, ns *link.Namespace) uint32 {
 	t.Helper()
 	c, err := netlink.Dial(unix.NETLINK_NETFILTER, &netlink.Config{NetNS: ns.FD()})
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = c.Close() }()
 	m, err := c.Execute(netlink.Message{Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETGEN, Flags: netlink.Request},
 		Data: []byte{0, 0, 0, 0}})
-	must(t, err)
+	testutil.Must(t, err)
 	ad, err := netlink.NewAttributeDecoder(m[0].Data[4:])
-	must(t, err)
+	testutil.Must(t, err)
 	for ad.Next() {
 		if ad.Type() == unix.NFTA_GEN_ID {
 			return binaryutil.BigEndian.Uint32(ad.Bytes())
@@ -72,13 +75,13 @@ func TestRestartChangesNothingOnTheWire(t *testing.T) {
 	b := c.guest(n, "10.0.0.11", "sg-2").static()
 	b.listen(80)
 	conn, err := a.dial("10.0.0.11:80")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	if _, ok := ask(conn); !ok {
 		t.Fatal("the flow does not work")
 	}
 	ns, err := link.OpenNamespace(netfw.NamespaceName("au", n.ID))
-	must(t, err)
+	testutil.Must(t, err)
 	defer ns.Close()
 	before := generation(t, ns)
 	links := listing(t, ns)
@@ -87,14 +90,14 @@ func TestRestartChangesNothingOnTheWire(t *testing.T) {
 	stop := a.slow("10.0.0.11", 9000)
 	for range 5 {
 		// As after kill -9: nothing was closed in order. (Close lets go of descriptors and ends services.)
-		must(t, c.host.Close())
+		testutil.Must(t, c.host.Close())
 		c.open()
 		c.apply(n)
 		if left, err := c.host.Sweep(t.Context()); err != nil || len(left) > 0 {
 			t.Errorf("swept %v, %v", left, err)
 		}
 		for _, g := range []*guest{a, b} {
-			must(t, c.host.Plug(t.Context(), n.ID, g.iface.ID))
+			testutil.Must(t, c.host.Plug(t.Context(), n.ID, g.iface.ID))
 			if s := g.status(); s.State != netfw.Plugged || !s.Carrier {
 				t.Errorf("state after the restart: %+v", s)
 			}
@@ -115,8 +118,8 @@ func TestRestartChangesNothingOnTheWire(t *testing.T) {
 	}
 
 	// What an earlier process left and nobody wants goes with the first change, and what is missing comes back.
-	must(t, exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "nft", "add chain inet aureole stray; add rule inet aureole i_sg-2 accept; delete element inet aureole m4_sg-1 { 10.0.0.10 }").Run())
-	must(t, c.host.Close())
+	testutil.Must(t, exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "nft", "add chain inet aureole stray; add rule inet aureole i_sg-2 accept; delete element inet aureole m4_sg-1 { 10.0.0.10 }").Run())
+	testutil.Must(t, c.host.Close())
 	c.open()
 	c.apply(n)
 	a.mustReach("10.0.0.11:80")
@@ -180,22 +183,22 @@ func TestSweepRemovesLeftovers(t *testing.T) {
 	n.Interfaces = append(n.Interfaces, waiting)
 	c.apply(n)
 	tap, err := c.host.PrepareTap(t.Context(), n.ID, waiting.ID)
-	must(t, err)
+	testutil.Must(t, err)
 	other := c.network("vpc-e3", "10.0.0.0/16")
-	must(t, c.host.Apply(t.Context(), *other))
+	testutil.Must(t, c.host.Apply(t.Context(), *other))
 
 	// The process dies, and meanwhile a guest, a waiting tap and a whole network are given up.
-	must(t, c.host.Close())
+	testutil.Must(t, c.host.Close())
 	c.open()
 	n.Interfaces = n.Interfaces[1:2]
 	c.apply(n)
 	left, err := c.host.Leftovers(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	if want := 3; len(left) != want {
 		t.Errorf("leftovers are %v, not %d", left, want)
 	}
 	swept, err := c.host.Sweep(t.Context())
-	must(t, err)
+	testutil.Must(t, err)
 	if len(swept) != len(left) {
 		t.Errorf("swept %v of %v", swept, left)
 	}
@@ -203,7 +206,7 @@ func TestSweepRemovesLeftovers(t *testing.T) {
 		t.Errorf("the waiting tap is left: %v %v", l, err)
 	}
 	ns, err := link.OpenNamespace(netfw.NamespaceName("au", n.ID))
-	must(t, err)
+	testutil.Must(t, err)
 	defer ns.Close()
 	if l, err := link.Find(ns, netfw.TapName("au", a.iface.ID)); err != nil || l != nil {
 		t.Errorf("the given up tap is left: %v %v", l, err)
@@ -278,12 +281,12 @@ func TestIncompleteDevicesAreCompletedOrRecreated(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	const id, eni = "vpc-00000000000e5e5e5", "eni-00000000000e5e5e5"
 	// A name without a namespace, an uplink whose other end is elsewhere, a tap without an alias.
-	must(t, os.MkdirAll(link.Dir, 0o755))
-	must(t, os.WriteFile(link.Dir+"/"+netfw.NamespaceName("au", id), nil, 0o444))
+	testutil.Must(t, os.MkdirAll(link.Dir, 0o755))
+	testutil.Must(t, os.WriteFile(link.Dir+"/"+netfw.NamespaceName("au", id), nil, 0o444))
 	attrs := rtnl.NewLinkAttrs()
 	attrs.Name = "auu000000e5e5e5"
-	must(t, rtnl.LinkAdd(&rtnl.Veth{LinkAttrs: attrs, PeerName: "aside"}))
-	must(t, link.CreateTap(netfw.TapName("au", eni), "", 1400))
+	testutil.Must(t, rtnl.LinkAdd(&rtnl.Veth{LinkAttrs: attrs, PeerName: "aside"}))
+	testutil.Must(t, link.CreateTap(netfw.TapName("au", eni), "", 1400))
 	n := c.network(id, "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
 	a := c.guest(n, "10.0.0.10", "sg-1").static()
@@ -291,19 +294,19 @@ func TestIncompleteDevicesAreCompletedOrRecreated(t *testing.T) {
 		Addresses: []netfw.Address{{IP: netip.MustParseAddr("10.0.0.11")}}, Groups: []string{"sg-1"}})
 	c.apply(n)
 	tap, err := c.host.PrepareTap(t.Context(), id, eni)
-	must(t, err)
+	testutil.Must(t, err)
 	if l, err := link.Find(nil, tap); err != nil || l == nil || l.Attrs().Alias == "" {
 		t.Errorf("the tap is %v, %v", l, err)
 	}
 	// The process dies between moving the tap and setting it up.
 	ns, err := link.OpenNamespace(netfw.NamespaceName("au", id))
-	must(t, err)
+	testutil.Must(t, err)
 	defer ns.Close()
-	must(t, link.MoveTap(ns, tap))
-	must(t, c.host.Close())
+	testutil.Must(t, link.MoveTap(ns, tap))
+	testutil.Must(t, c.host.Close())
 	c.open()
 	c.apply(n)
-	must(t, c.host.Plug(t.Context(), id, eni))
+	testutil.Must(t, c.host.Plug(t.Context(), id, eni))
 	if left, err := c.host.Leftovers(t.Context()); err != nil || len(left) > 0 {
 		t.Errorf("leftovers %v, %v", left, err)
 	}

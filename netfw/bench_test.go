@@ -14,6 +14,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -50,8 +51,8 @@ func pairAmong(b *testing.B, c *cloud, id, cidr string, count int, all bool) *pa
 		c.apply(p.n)
 		for _, i := range p.n.Interfaces {
 			_, err := c.host.PrepareTap(b.Context(), id, i.ID)
-			must(b, err)
-			must(b, c.host.Plug(b.Context(), id, i.ID))
+			testutil.Must(b, err)
+			testutil.Must(b, c.host.Plug(b.Context(), id, i.ID))
 		}
 	}
 	for k := range p.ends {
@@ -61,9 +62,9 @@ func pairAmong(b *testing.B, c *cloud, id, cidr string, count int, all bool) *pa
 		p.n.Interfaces = append(p.n.Interfaces, g.iface)
 		c.apply(p.n)
 		name, err := c.host.PrepareTap(b.Context(), id, g.iface.ID)
-		must(b, err)
+		testutil.Must(b, err)
 		g.tap = openTap(b, name)
-		must(b, c.host.Plug(b.Context(), id, g.iface.ID))
+		testutil.Must(b, c.host.Plug(b.Context(), id, g.iface.ID))
 		p.ends[k] = g
 	}
 	return p
@@ -73,7 +74,7 @@ func (p *pair) remove(b *testing.B) {
 	for _, g := range p.ends {
 		_ = g.tap.Close()
 	}
-	must(b, p.c.host.Remove(b.Context(), p.n.ID))
+	testutil.Must(b, p.c.host.Remove(b.Context(), p.n.ID))
 	delete(p.c.nets, p.n.ID)
 }
 
@@ -155,9 +156,9 @@ func median(v []float64) float64 {
 // flushFlows empties a namespace's table of tracked flows.
 func flushFlows(tb testing.TB, network string) {
 	ns, err := link.OpenNamespace("au-" + strings.TrimPrefix(network, "vpc-"))
-	must(tb, err)
+	testutil.Must(tb, err)
 	defer ns.Close()
-	must(tb, ns.Handle.ConntrackTableFlush(netlink.ConntrackTable))
+	testutil.Must(tb, ns.Handle.ConntrackTableFlush(netlink.ConntrackTable))
 }
 
 // What a change costs with few interfaces and with many.

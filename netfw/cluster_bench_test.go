@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
@@ -19,7 +20,7 @@ func (r *region) barePair() *pair {
 		ns := r.machine(fmt.Sprintf("bare%d", k), netip.AddrFrom4([4]byte{10, 0, 0, 100 + k}))
 		g := &guest{iface: netfw.Interface{MAC: net.HardwareAddr{2, 0, 0, 0, 0, k},
 			Addresses: []netfw.Address{{IP: netip.AddrFrom4([4]byte{10, 1, 0, 10 + k})}}}}
-		must(r.t, ns.Do(func() error { g.tap = openTap(r.t, "tap"); return nil }))
+		testutil.Must(r.t, ns.Do(func() error { g.tap = openTap(r.t, "tap"); return nil }))
 		r.t.Cleanup(func() { _ = g.tap.Close() })
 		shell(r.t, ns, `echo 1 > /proc/sys/net/ipv4/ip_forward; ip link set tap address %[3]s up
 			ip link add vx address 02:00:00:00:01:0%[1]d up type vxlan id 1 local 10.0.0.10%[1]d remote 10.0.0.10%[2]d dstport 4789 nolearning
@@ -36,7 +37,7 @@ func (p *pair) deliver(b *testing.B, size, packets int) float64 {
 	send := func(from, packets int) {
 		src, dst := p.ends[from], p.ends[1-from]
 		frame := append(make([]byte, vnetHeader), udp(src.iface.MAC, routerMAC(), src.ip(), dst.ip(), 9000, 9000, string(make([]byte, size)))...)
-		must(b, dst.tap.SetReadDeadline(time.Now().Add(30*time.Second)))
+		testutil.Must(b, dst.tap.SetReadDeadline(time.Now().Add(30*time.Second)))
 		for range packets {
 			p.write(b, from, frame)
 			for n := 0; n != len(frame); { // the router sends some frames of its own

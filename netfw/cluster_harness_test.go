@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -117,10 +118,10 @@ type member struct {
 
 func namespace(t testing.TB, name string) *link.Namespace {
 	ns, err := link.EnsureNamespace(name)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() {
 		ns.Close()
-		must(t, link.RemoveNamespace(name))
+		testutil.Must(t, link.RemoveNamespace(name))
 	})
 	return ns
 }
@@ -133,15 +134,6 @@ func shell(t testing.TB, ns *link.Namespace, format string, args ...any) string 
 		t.Fatalf("%s: %v\n%s", script, err, out)
 	}
 	return string(out)
-}
-
-func eventually(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(30 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
-	}
 }
 
 func newRegion(t testing.TB, settings Call) *region {
@@ -170,27 +162,27 @@ func (r *region) machine(name string, addr netip.Addr) *link.Namespace {
 
 func (m *member) start() {
 	exe, err := os.Executable()
-	must(m.t, err)
+	testutil.Must(m.t, err)
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	must(m.t, err)
+	testutil.Must(m.t, err)
 	theirs := os.NewFile(uintptr(ends[1]), "calls")
 	m.process = exec.Command("nsenter", "--net="+link.Dir+"/"+m.ns.Name, exe)
 	m.process.Env = append(os.Environ(), roleVar+"="+roleMember, "GORACE=halt_on_error=1 atexit_sleep_ms=0")
 	m.process.Stderr, m.process.ExtraFiles = os.Stderr, []*os.File{theirs}
-	must(m.t, errors.Join(m.process.Start(), theirs.Close()))
+	testutil.Must(m.t, errors.Join(m.process.Start(), theirs.Close()))
 	m.client = rpc.NewClient(os.NewFile(uintptr(ends[0]), "calls"))
 	m.call("Open", m.settings)
 }
 
 func (m *member) kill() {
-	must(m.t, m.process.Process.Kill())
+	testutil.Must(m.t, m.process.Process.Kill())
 	_, _ = m.process.Wait(), m.client.Close()
 	m.client = nil
 }
 
 // leave makes the member a single host without networks, and looks for what is left.
 func (m *member) leave() {
-	stop := func() { must(m.t, errors.Join(m.client.Close(), m.process.Wait())) }
+	stop := func() { testutil.Must(m.t, errors.Join(m.client.Close(), m.process.Wait())) }
 	if m.client != nil {
 		stop()
 	}
@@ -207,7 +199,7 @@ func (m *member) leave() {
 
 func (m *member) call(method string, c Call) (out Call) {
 	m.t.Helper()
-	must(m.t, m.client.Call("Member."+method, c, &out))
+	testutil.Must(m.t, m.client.Call("Member."+method, c, &out))
 	return out
 }
 
@@ -295,7 +287,7 @@ func (r *region) place(host int, network, ip, public, group string) *clusterGues
 func (g *clusterGuest) plug(m *member) (tap *os.File) {
 	c := Call{Network: g.netID, Interface: g.iface.ID}
 	m.call("PrepareTap", c)
-	must(g.t, m.ns.Do(func() error { tap = openTap(g.t, netfw.TapName(m.settings.Prefix, g.iface.ID)); return nil }))
+	testutil.Must(g.t, m.ns.Do(func() error { tap = openTap(g.t, netfw.TapName(m.settings.Prefix, g.iface.ID)); return nil }))
 	g.t.Cleanup(func() { _ = tap.Close() })
 	m.call("Plug", c)
 	return tap
@@ -306,8 +298,8 @@ func (r *region) guest(host int, network, ip, public, group string) *clusterGues
 	g := r.place(host, network, ip, public, group)
 	var err error
 	g.ns, err = link.EnsureNamespace("guest-" + g.iface.ID)
-	must(r.t, err)
-	must(r.t, g.ns.Do(func() error { g.nic = openTap(r.t, "eth0"); return nil }))
+	testutil.Must(r.t, err)
+	testutil.Must(r.t, g.ns.Do(func() error { g.nic = openTap(r.t, "eth0"); return nil }))
 	r.t.Cleanup(g.stop)
 	shell(r.t, g.ns, "ip link set lo up; ip link set eth0 address %s up", g.iface.MAC)
 	g.connect(g.tap)
@@ -334,7 +326,7 @@ func (r *region) move(g *clusterGuest, host int, meanwhile func()) {
 	r.apply()
 	tap := g.plug(g.also)
 	meanwhile()
-	must(r.t, g.tap.Close()) // paused
+	testutil.Must(r.t, g.tap.Close()) // paused
 	c := Call{Network: g.netID, Interface: g.iface.ID}
 	c.Connections = g.host.call("Connections", c).Connections
 	g.also.call("Track", c)
@@ -349,7 +341,7 @@ func (r *region) move(g *clusterGuest, host int, meanwhile func()) {
 func seenAs(t testing.TB, from *link.Namespace, addr, want string) {
 	t.Helper()
 	var as string
-	eventually(t, from.Name+" reaches "+addr, func() (ok bool) { as, ok = reachesFrom(from, addr); return ok })
+	testutil.Eventually(t, from.Name+" reaches "+addr, func() (ok bool) { as, ok = reachesFrom(from, addr); return ok })
 	if as != want {
 		t.Errorf("%s sees %s as %s, not %s", addr, from.Name, as, want)
 	}

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -23,9 +24,9 @@ import (
 func connection(t testing.TB, from, to *link.Namespace, host string, port int) (ends [2]net.Conn) {
 	t.Helper()
 	var l net.Listener
-	must(t, to.Do(func() (err error) { l, err = net.Listen("tcp4", fmt.Sprintf(":%d", port)); return err }))
+	testutil.Must(t, to.Do(func() (err error) { l, err = net.Listen("tcp4", fmt.Sprintf(":%d", port)); return err }))
 	defer func() { _ = l.Close() }()
-	must(t, from.Do(func() (err error) {
+	testutil.Must(t, from.Do(func() (err error) {
 		if ends[0], err = net.DialTimeout("tcp", net.JoinHostPort(host, fmt.Sprint(port)), 30*time.Second); err == nil {
 			ends[1], err = l.Accept()
 		}
@@ -33,7 +34,7 @@ func connection(t testing.TB, from, to *link.Namespace, host string, port int) (
 	}))
 	t.Cleanup(func() { _, _ = ends[0].Close(), ends[1].Close() })
 	for _, c := range ends { // a probe would make a host track again what it has forgotten
-		must(t, c.(*net.TCPConn).SetKeepAlive(false))
+		testutil.Must(t, c.(*net.TCPConn).SetKeepAlive(false))
 	}
 	return ends
 }
@@ -66,8 +67,8 @@ func TestGroupsAcrossHosts(t *testing.T) {
 
 	// These guests send 1,500 bytes, like those that began on a single host.
 	ends := connection(t, friend.ns, web.ns, "10.0.0.10", 90)
-	must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
-	must(t, carry(ends[1], ends[0], make([]byte, 1<<20), 30*time.Second))
+	testutil.Must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
+	testutil.Must(t, carry(ends[1], ends[0], make([]byte, 1<<20), 30*time.Second))
 	if output := stranger.dhcp(); !strings.Contains(output, "mtu=1450") {
 		t.Errorf("DHCP: %s", output)
 	}
@@ -81,7 +82,7 @@ func TestGroupsAcrossHosts(t *testing.T) {
 	r.guests = []*clusterGuest{web, friend}
 	r.hosts[0].start()
 	r.apply()
-	must(t, carry(ends[1], ends[0], []byte("still"), 30*time.Second))
+	testutil.Must(t, carry(ends[1], ends[0], []byte("still"), 30*time.Second))
 	if left := r.hosts[0].inside("vpc-1", "ip route; ip neigh; bridge fdb; nft list ruleset"); strings.Contains(left, "10.0.0.12") || strings.Contains(left, "10.0.0.3") {
 		t.Errorf("a guest that is gone has left:\n%s", left)
 	}
@@ -103,7 +104,7 @@ func inject(t *testing.T, from *link.Namespace, claimed *member, source string, 
 
 func sendUDP(t *testing.T, from *link.Namespace, to string, data []byte) {
 	t.Helper()
-	must(t, from.Do(func() error {
+	testutil.Must(t, from.Do(func() error {
 		c, err := net.Dial("udp", to)
 		if err != nil {
 			return err
@@ -117,7 +118,7 @@ func sendUDP(t *testing.T, from *link.Namespace, to string, data []byte) {
 // inbox returns a function that reads the next datagram for a guest's UDP port 7, or nothing.
 func (g *guest) inbox() func(within time.Duration) string {
 	var c net.PacketConn
-	must(g.t, g.ns.Do(func() (err error) { c, err = net.ListenPacket("udp4", ":7"); return err }))
+	testutil.Must(g.t, g.ns.Do(func() (err error) { c, err = net.ListenPacket("udp4", ":7"); return err }))
 	g.t.Cleanup(func() { _ = c.Close() })
 	return func(within time.Duration) string {
 		buf := make([]byte, 100)
@@ -160,7 +161,7 @@ func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	inject(t, tenant.ns, owner.host, owner.ip(), victim, "a guest that is masqueraded as the right host")
 	third.send(udp(third.iface.MAC, routerMAC(), owner.ip(), victim.ip(), 7, 7, "a guest with an address of another"))
 	sendUDP(t, third.host.ns, "203.0.113.5:7", []byte("to the public address, from one that is the network's"))
-	eventually(t, "forged packets are counted", func() bool {
+	testutil.Eventually(t, "forged packets are counted", func() bool {
 		return strings.Contains(victim.host.inside("vpc-1", "nft list set inet aureole spoofed"), `"overlay" counter packets 2 `) &&
 			strings.Contains(shell(t, victim.host.ns, "nft list ruleset"), "counter packets 2 ")
 	})
@@ -211,7 +212,7 @@ func TestHostThatIsCutOffYieldsAnAddress(t *testing.T) {
 	seenAs(t, r.lan, "203.0.113.5:80", farAddr)
 	former.host.cut, r.guests = true, nil
 	r.place(1, "vpc-1", "10.1.0.11", "203.0.113.5", "sg-1")
-	eventually(t, "one host answers", func() bool {
+	testutil.Eventually(t, "one host answers", func() bool {
 		return strings.Contains(shell(t, r.lan, "busybox arping -c 1 -w 1 -I br0 203.0.113.5 || true"), "Received 1 response")
 	})
 }
@@ -257,12 +258,12 @@ func TestConnectionsOutliveMoves(t *testing.T) {
 // overhears reports whether a text that a guest sends can be read on the hosts' network.
 func (r *region) overhears(from, to *clusterGuest) bool {
 	var fd int
-	must(r.t, r.lan.Do(func() (err error) {
+	testutil.Must(r.t, r.lan.Do(func() (err error) {
 		fd, err = unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, unix.ETH_P_ALL<<8)
 		return err
 	}))
 	defer func() { _ = unix.Close(fd) }()
-	must(r.t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20))
+	testutil.Must(r.t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, 8<<20))
 	from.send(udp(from.iface.MAC, routerMAC(), from.ip(), to.ip(), 8, 8, "top secret"))
 	if from.host.client != nil {
 		seenAs(r.t, from.ns, to.ip()+":80", from.ip())
@@ -287,7 +288,7 @@ func TestEncryptionBetweenHosts(t *testing.T) {
 		m.start()
 		r.apply()
 	}
-	eventually(t, "packets can be read without encryption", func() bool { return r.overhears(a, b) })
+	testutil.Eventually(t, "packets can be read without encryption", func() bool { return r.overhears(a, b) })
 	restart(a.host, "one")
 	next := a.inbox()
 	inject(t, b.host.ns, b.host, b.ip(), a, "in the clear")
@@ -301,14 +302,14 @@ func TestEncryptionBetweenHosts(t *testing.T) {
 		t.Error("packets can be read")
 	}
 	ends := connection(t, a.ns, b.ns, b.ip(), 90)
-	must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
+	testutil.Must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
 	a.host.kill()
 	if r.overhears(a, b) {
 		t.Error("packets can be read while the server is dead")
 	}
 	a.host.start()
 	r.apply()
-	must(t, carry(ends[1], ends[0], make([]byte, 1<<20), time.Minute))
+	testutil.Must(t, carry(ends[1], ends[0], make([]byte, 1<<20), time.Minute))
 	if output := a.dhcp(); !strings.Contains(output, "mtu=1390") {
 		t.Errorf("DHCP: %s", output)
 	}

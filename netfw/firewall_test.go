@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
@@ -31,7 +32,7 @@ func TestPortsOpenAndClose(t *testing.T) {
 	a.mustReach("10.0.0.11:80")
 	a.mustNotReach("10.0.0.11:81")
 	kept, err := a.dial("10.0.0.11:80")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = kept.Close() }()
 	if _, ok := ask(kept); !ok {
 		t.Fatal("the flow does not work")
@@ -145,7 +146,7 @@ var pingID atomic.Int32
 // pings sends one echo request and waits for the answer.
 func (g *guest) pings(addr string) bool {
 	ok := false
-	must(g.t, g.ns.Do(func() error {
+	testutil.Must(g.t, g.ns.Do(func() error {
 		// A datagram socket for ICMP needs leave; a raw one needs none here.
 		c, err := net.Dial("ip4:icmp", addr)
 		if err != nil {

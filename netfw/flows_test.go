@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -15,7 +16,7 @@ import (
 func (g *guest) flow(addr string) net.Conn {
 	g.t.Helper()
 	conn, err := g.dial(addr)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	g.t.Cleanup(func() { _ = conn.Close() })
 	if _, ok := ask(conn); !ok {
 		g.t.Fatalf("the flow from %s to %s does not work", g.ip(), addr)
@@ -70,7 +71,7 @@ func TestFlowsEndWhenTheirTranslationChanges(t *testing.T) {
 				a.set(n, test.before)
 				conn := a.flow(test.to)
 				if killed {
-					must(t, c.host.Close())
+					testutil.Must(t, c.host.Close())
 					c.open()
 				}
 				a.set(n, test.after)
@@ -123,10 +124,10 @@ func TestFlowsEndWithTheGuest(t *testing.T) {
 		"started again": func(*cloud, *netfw.Network, *guest) {},
 		"its tap is lost, and the process is new": func(c *cloud, n *netfw.Network, g *guest) {
 			ns, err := link.OpenNamespace(netfw.NamespaceName("au", n.ID))
-			must(t, err)
+			testutil.Must(t, err)
 			defer ns.Close()
-			must(t, c.host.Close())
-			must(t, link.DeleteLink(ns, netfw.TapName("au", g.iface.ID)))
+			testutil.Must(t, c.host.Close())
+			testutil.Must(t, link.DeleteLink(ns, netfw.TapName("au", g.iface.ID)))
 			c.open()
 			c.apply(n)
 		},

@@ -11,6 +11,7 @@ import (
 
 	"github.com/miekg/dns"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 )
@@ -52,7 +53,7 @@ func TestOneGuestCannotTakeAllSockets(t *testing.T) {
 		t.Errorf("metadata of another guest: %d %q %v", status, body, err)
 	}
 	conn, err := b.dial("10.0.0.2:53")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	q := new(dns.Msg).SetQuestion("ip-10-0-0-10.ec2.internal.", dns.TypeA)
 	if m, _, err := (&dns.Client{Net: "tcp", Timeout: 10 * time.Second}).ExchangeWithConn(q, &dns.Conn{Conn: conn}); err != nil || len(m.Answer) != 1 {
@@ -68,7 +69,7 @@ func TestDNSQueriesAreRateLimited(t *testing.T) {
 	a, b := c.guest(n, "10.0.0.10").static(), c.guest(n, "10.0.0.11").static()
 	ask := func(g *guest) *dns.Conn {
 		var conn net.Conn
-		must(t, g.ns.Do(func() (err error) { conn, err = net.Dial("udp", "10.0.0.2:53"); return err }))
+		testutil.Must(t, g.ns.Do(func() (err error) { conn, err = net.Dial("udp", "10.0.0.2:53"); return err }))
 		t.Cleanup(func() { _ = conn.Close() })
 		return &dns.Conn{Conn: conn}
 	}
@@ -88,7 +89,7 @@ func TestDNSQueriesAreRateLimited(t *testing.T) {
 		}
 	}()
 	for k := range 6000 {
-		must(t, greedy.WriteMsg(q))
+		testutil.Must(t, greedy.WriteMsg(q))
 		if k%50 == 0 {
 			time.Sleep(time.Millisecond)
 		}
@@ -111,7 +112,7 @@ func TestServicesIgnoreBorrowedAddresses(t *testing.T) {
 	c.apply(n)
 	next := victim.inbox()
 	q, err := new(dns.Msg).SetQuestion("ip-10-0-0-10.ec2.internal.", dns.TypeA).Pack()
-	must(t, err)
+	testutil.Must(t, err)
 	victim.send(udp(victim.iface.MAC, routerMAC(), victim.ip(), "10.0.0.2", 7, 53, string(q)))
 	if next(30*time.Second) == "" {
 		t.Fatal("no answer")

@@ -17,6 +17,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -137,17 +138,17 @@ func (g *guest) start() {
 		g.t.Fatal(err)
 	}
 	g.t.Cleanup(g.stop)
-	must(g.t, g.ns.Do(func() error { g.nic = openTap(g.t, "eth0"); return nil }))
+	testutil.Must(g.t, g.ns.Do(func() error { g.nic = openTap(g.t, "eth0"); return nil }))
 	eth, err := g.ns.Handle.LinkByName("eth0")
-	must(g.t, err)
-	must(g.t, g.ns.Handle.LinkSetHardwareAddr(eth, g.iface.MAC))
+	testutil.Must(g.t, err)
+	testutil.Must(g.t, g.ns.Handle.LinkSetHardwareAddr(eth, g.iface.MAC))
 	lo, err := g.ns.Handle.LinkByName("lo")
-	must(g.t, err)
-	must(g.t, g.ns.Handle.LinkSetUp(lo))
-	must(g.t, g.ns.Handle.LinkSetUp(eth))
+	testutil.Must(g.t, err)
+	testutil.Must(g.t, g.ns.Handle.LinkSetUp(lo))
+	testutil.Must(g.t, g.ns.Handle.LinkSetUp(eth))
 	g.pumps.Go(func() { g.pump(g.tap, g.nic) })
 	g.pumps.Go(func() { g.pump(g.nic, g.tap) })
-	must(g.t, g.c.host.Plug(ctx, g.netID, g.iface.ID))
+	testutil.Must(g.t, g.c.host.Plug(ctx, g.netID, g.iface.ID))
 }
 
 // pump carries frames between the tap and the guest's card.
@@ -180,11 +181,11 @@ func (g *guest) send(frame []byte) {
 func (g *guest) static() *guest {
 	g.t.Helper()
 	eth, err := g.ns.Handle.LinkByName("eth0")
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	a := g.iface.Addresses[0].IP
-	must(g.t, g.ns.Handle.AddrAdd(eth, &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(24, 32)}}))
+	testutil.Must(g.t, g.ns.Handle.AddrAdd(eth, &netlink.Addr{IPNet: &net.IPNet{IP: a.AsSlice(), Mask: net.CIDRMask(24, 32)}}))
 	gw := netip.PrefixFrom(a, 24).Masked().Addr().Next()
-	must(g.t, g.ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Gw: gw.AsSlice()}))
+	testutil.Must(g.t, g.ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Gw: gw.AsSlice()}))
 	return g
 }
 
@@ -207,25 +208,18 @@ func (g *guest) stop() {
 func openTap(t testing.TB, name string) *os.File {
 	t.Helper()
 	fd, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
-	must(t, err)
+	testutil.Must(t, err)
 	req, err := unix.NewIfreq(name)
-	must(t, err)
+	testutil.Must(t, err)
 	req.SetUint16(unix.IFF_TAP | unix.IFF_NO_PI | unix.IFF_VNET_HDR)
-	must(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, req))
+	testutil.Must(t, unix.IoctlIfreq(fd, unix.TUNSETIFF, req))
 	return os.NewFile(uintptr(fd), name)
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // listen answers on a TCP port of the guest with what it gets.
 func (g *guest) listen(port int) {
 	g.t.Helper()
-	must(g.t, g.ns.Do(func() error {
+	testutil.Must(g.t, g.ns.Do(func() error {
 		l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
 		if err != nil {
 			return err
@@ -315,7 +309,7 @@ func (g *guest) mustNotReach(addr string) {
 func (g *guest) status() netfw.Status {
 	g.t.Helper()
 	all, err := g.c.host.Interfaces(g.t.Context(), g.netID)
-	must(g.t, err)
+	testutil.Must(g.t, err)
 	for _, s := range all {
 		if s.ID == g.iface.ID {
 			return s

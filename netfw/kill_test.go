@@ -34,18 +34,18 @@ var (
 func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.Cmd, in io.WriteCloser, out *bufio.Reader, stderr *bytes.Buffer) {
 	t.Helper()
 	exe, err := os.Executable()
-	must(t, err)
+	testutil.Must(t, err)
 	cmd = exec.Command(exe)
 	cmd.Env = append(os.Environ(), roleVar+"="+role, "GORACE=atexit_sleep_ms=0")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: unshare, Pdeathsig: syscall.SIGKILL}
 	in, err = cmd.StdinPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	pipe, err := cmd.StdoutPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	stderr = new(bytes.Buffer)
 	cmd.Stderr = stderr
-	must(t, cmd.Start())
-	must(t, json.NewEncoder(in).Encode(w))
+	testutil.Must(t, cmd.Start())
+	testutil.Must(t, json.NewEncoder(in).Encode(w))
 	return cmd, in, bufio.NewReader(pipe), stderr
 }
 
@@ -53,9 +53,9 @@ func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.C
 func reference(t *testing.T, w world) string {
 	t.Helper()
 	cmd, in, out, stderr := startRole(t, roleReference, w, syscall.CLONE_NEWNET|syscall.CLONE_NEWNS)
-	must(t, in.Close())
+	testutil.Must(t, in.Close())
 	b, err := io.ReadAll(out)
-	must(t, err)
+	testutil.Must(t, err)
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("reference: %v\n%s", err, stderr)
 	}
@@ -110,12 +110,12 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	b.static()
 	b.listen(80)
 	conn, err := a.dial("10.0.0.11:80")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	if _, ok := ask(conn); !ok {
 		t.Fatal("the flow does not work")
 	}
-	must(t, c.host.Close())
+	testutil.Must(t, c.host.Close())
 
 	var leases atomic.Int64
 	fromOutside := a.watch(func(f []byte) bool {
@@ -130,7 +130,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	stopInside := a.drip("10.0.0.11", 9000)
 	stopOutside := dripFrom(t, ext, keptPublic+":9001")
 	lease, err := dhcpv4.NewDiscovery(a.iface.MAC)
-	must(t, err)
+	testutil.Must(t, err)
 	ask4 := udp(a.iface.MAC, net.HardwareAddr{255, 255, 255, 255, 255, 255}, "0.0.0.0", "255.255.255.255", 68, 67, string(lease.ToBytes()))
 
 	adopted := 0
@@ -156,7 +156,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		}
 		adopted++
 		have, err := snapshot()
-		must(t, err)
+		testutil.Must(t, err)
 		if d := differ(have, reference(t, w)); d != "" {
 			t.Errorf("round %d: the kernel has (+), or lacks (-):\n%s", round, d)
 		}
@@ -168,7 +168,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		if _, ok := ask(conn); !ok {
 			t.Errorf("round %d: the flow that no rule allows any more ended", round)
 		}
-		must(t, json.NewEncoder(in).Encode(r.Uint64()))
+		testutil.Must(t, json.NewEncoder(in).Encode(r.Uint64()))
 		time.Sleep(time.Duration(r.Int64N(int64(200 * time.Millisecond))))
 		kill()
 		if t.Failed() {
@@ -198,7 +198,7 @@ func (g *guest) drip(to string, port uint16) (stop func() int64) {
 func dripFrom(t *testing.T, ns *link.Namespace, to string) (stop func() int64) {
 	t.Helper()
 	var conn net.Conn
-	must(t, ns.Do(func() (err error) { conn, err = net.Dial("udp", to); return err }))
+	testutil.Must(t, ns.Do(func() (err error) { conn, err = net.Dial("udp", to); return err }))
 	t.Cleanup(func() { _ = conn.Close() })
 	return every(3*time.Millisecond, func() bool { _, err := conn.Write([]byte("drip")); return err == nil })
 }

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/netfw/link"
@@ -100,7 +101,7 @@ func TestMetadataWhileEverythingChanges(t *testing.T) {
 	t.Logf("the slowest two requests took %v", slowest)
 	out, err := exec.Command("nsenter", "--net="+link.Dir+"/"+netfw.NamespaceName("au", n.ID), "sh", "-c",
 		`awk '/^TcpExt:/ { if (n++ == 0) split($0, name); else for (k = 2; k <= NF; k++) if (name[k] ~ /^Listen/) print name[k], $k }' /proc/net/netstat`).Output()
-	must(t, err)
+	testutil.Must(t, err)
 	if got := strings.Fields(string(out)); len(got) != 4 || got[1] != "0" || got[3] != "0" {
 		t.Errorf("connections that the kernel dropped: %v", got)
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -20,40 +21,40 @@ func outside(t *testing.T) *link.Namespace {
 	t.Helper()
 	name := fmt.Sprintf("outside-%d", os.Getpid())
 	ns, err := link.EnsureNamespace(name)
-	must(t, err)
+	testutil.Must(t, err)
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = "ext0"
-	must(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns.FD())}))
+	testutil.Must(t, netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(ns.FD())}))
 	t.Cleanup(func() {
-		must(t, link.DeleteLink(nil, "ext0"))
+		testutil.Must(t, link.DeleteLink(nil, "ext0"))
 		ns.Close()
-		must(t, link.RemoveNamespace(name))
+		testutil.Must(t, link.RemoveNamespace(name))
 	})
 	up := func(h *netlink.Handle, name, addr string) netlink.Link {
 		l, err := h.LinkByName(name)
-		must(t, err)
-		must(t, h.LinkSetUp(l))
+		testutil.Must(t, err)
+		testutil.Must(t, h.LinkSetUp(l))
 		a, err := netlink.ParseAddr(addr)
-		must(t, err)
-		must(t, h.AddrAdd(l, a))
+		testutil.Must(t, err)
+		testutil.Must(t, h.AddrAdd(l, a))
 		return l
 	}
 	host := &netlink.Handle{}
 	ext := up(host, "ext0", hostAddr+"/24")
 	eth := up(ns.Handle, "eth0", outsideAddr+"/24")
-	must(t, host.RouteAdd(&netlink.Route{LinkIndex: ext.Attrs().Index, Gw: net.ParseIP(outsideAddr)}))
+	testutil.Must(t, host.RouteAdd(&netlink.Route{LinkIndex: ext.Attrs().Index, Gw: net.ParseIP(outsideAddr)}))
 	_, pool, err := net.ParseCIDR("203.0.113.0/24")
-	must(t, err)
-	must(t, ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Dst: pool, Gw: net.ParseIP(hostAddr)}))
+	testutil.Must(t, err)
+	testutil.Must(t, ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Dst: pool, Gw: net.ParseIP(hostAddr)}))
 	lo, err := ns.Handle.LinkByName("lo")
-	must(t, err)
-	must(t, ns.Handle.LinkSetUp(lo))
+	testutil.Must(t, err)
+	testutil.Must(t, ns.Handle.LinkSetUp(lo))
 	return ns
 }
 
 func listenIn(t *testing.T, ns *link.Namespace, port int) {
 	t.Helper()
-	must(t, ns.Do(func() error {
+	testutil.Must(t, ns.Do(func() error {
 		l, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
 		if err != nil {
 			return err
@@ -138,7 +139,7 @@ func TestPublicAddresses(t *testing.T) {
 
 	// The address moves to another guest of another network; flows of the old one end.
 	conn, err := a.dial(outsideAddr + ":8000")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	if _, ok := ask(conn); !ok {
 		t.Fatal("the flow does not work")

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -74,7 +75,7 @@ func TestPrivileges(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			before, err := snapshot()
-			must(t, err)
+			testutil.Must(t, err)
 			cmd := exec.Command("/proc/self/exe") // the file itself lies where others may not look
 			cmd.Env = append(os.Environ(), roleVar+"="+rolePlain)
 			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: test.uid, Gid: test.uid}, AmbientCaps: test.caps, Pdeathsig: syscall.SIGKILL}
@@ -91,7 +92,7 @@ func TestPrivileges(t *testing.T) {
 				}
 			}
 			after, err := snapshot()
-			must(t, err)
+			testutil.Must(t, err)
 			if d := differ(after, before); d != "" {
 				t.Errorf("it changed\n%s", d)
 			}

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
@@ -19,7 +20,7 @@ func TestProbeReportsOnlyGuestsThatReply(t *testing.T) {
 	probe := func(timeout time.Duration, ifaces ...string) map[string]bool {
 		t.Helper()
 		replied, err := c.host.Probe(t.Context(), n.ID, ifaces, timeout)
-		must(t, err)
+		testutil.Must(t, err)
 		return replied
 	}
 	want := map[string]bool{up.iface.ID: true, down.iface.ID: true}
@@ -27,12 +28,12 @@ func TestProbeReportsOnlyGuestsThatReply(t *testing.T) {
 		t.Fatalf("probing two configured guests: replies from %v, want %v", got, want)
 	}
 	nic, err := down.ns.Handle.LinkByName("eth0")
-	must(t, err)
-	must(t, down.ns.Handle.LinkSetDown(nic))
+	testutil.Must(t, err)
+	testutil.Must(t, down.ns.Handle.LinkSetDown(nic))
 	if got := probe(brief, down.iface.ID, unconfigured.iface.ID, "eni-404"); len(got) > 0 {
 		t.Errorf("probing a card that is down, one without an address and an unknown one: replies from %v, want none", got)
 	}
-	must(t, c.host.Close())
+	testutil.Must(t, c.host.Close())
 	c.open()
 	c.apply(n)
 	if got := probe(time.Minute, up.iface.ID); !got[up.iface.ID] {

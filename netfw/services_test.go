@@ -20,6 +20,7 @@ import (
 	"github.com/miekg/dns"
 	"github.com/vishvananda/netlink"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/imds"
 	"github.com/aureole-cloud/aureole/netfw/link"
@@ -41,7 +42,7 @@ func in(t testing.TB, ns *link.Namespace, args ...string) string {
 func (g *guest) dhcp() string {
 	g.t.Helper()
 	script := filepath.Join(g.t.TempDir(), "script")
-	must(g.t, os.WriteFile(script, []byte(`#!/bin/sh
+	testutil.Must(g.t, os.WriteFile(script, []byte(`#!/bin/sh
 [ "$1" = bound ] || exit 0
 ip addr flush dev $interface
 ip addr add $ip/$mask dev $interface
@@ -75,7 +76,7 @@ func TestDHCP(t *testing.T) {
 		t.Error("the router does not answer")
 	}
 	// After a restart of the server the address can be had again.
-	must(t, c.host.Close())
+	testutil.Must(t, c.host.Close())
 	c.open()
 	c.apply(n)
 	if out := a.dhcp(); !strings.Contains(out, "ip=10.1.0.10 ") {
@@ -85,7 +86,7 @@ func TestDHCP(t *testing.T) {
 
 func TestDNS(t *testing.T) {
 	up, err := net.ListenPacket("udp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = up.Close() }()
 	other := &dns.Server{PacketConn: up, Handler: dns.HandlerFunc(func(w dns.ResponseWriter, q *dns.Msg) {
 		m := new(dns.Msg).SetReply(q)
@@ -196,7 +197,7 @@ func TestMetadata(t *testing.T) {
 		t.Errorf("another instance's token: %d %v", status, err)
 	}
 	// Tokens outlive a restart when their key does.
-	must(t, c.host.Close())
+	testutil.Must(t, c.host.Close())
 	c.open()
 	for _, n := range c.nets {
 		c.apply(n)
@@ -209,11 +210,11 @@ func TestMetadata(t *testing.T) {
 	g := guests[0]
 	name := fmt.Sprintf("container-%d-%s", os.Getpid(), g.iface.ID)
 	inner, err := link.EnsureNamespace(name)
-	must(t, err)
-	t.Cleanup(func() { inner.Close(); must(t, link.RemoveNamespace(name)) })
+	testutil.Must(t, err)
+	t.Cleanup(func() { inner.Close(); testutil.Must(t, link.RemoveNamespace(name)) })
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = "veth0"
-	must(t, g.ns.Handle.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(inner.FD())}))
+	testutil.Must(t, g.ns.Handle.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "eth0", PeerNamespace: netlink.NsFd(inner.FD())}))
 	for _, cmd := range []string{"ip addr add 172.17.0.1/16 dev veth0", "ip link set veth0 up", "sysctl -qw net.ipv4.ip_forward=1",
 		"nft add table ip t; add chain ip t c { type nat hook postrouting priority 100; }; add rule ip t c oifname eth0 masquerade"} {
 		tool, linksCurrent, _ := strings.Cut(cmd, " ")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -178,7 +179,7 @@ func TestUnpluggedTapIsSilent(t *testing.T) {
 		t.Error("a tap that a guest holds is made anew")
 	}
 	conn, err := b.dial("10.0.0.10:80")
-	must(t, err)
+	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
 	if _, ok := ask(conn); !ok {
 		t.Fatal("the flow does not work")

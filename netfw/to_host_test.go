@@ -13,6 +13,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
@@ -25,13 +26,13 @@ func addAddr(t *testing.T, ns *link.Namespace, name, addr string) {
 		h = ns.Handle
 	}
 	l, err := h.LinkByName(name)
-	must(t, err)
+	testutil.Must(t, err)
 	a, err := netlink.ParseAddr(addr)
-	must(t, err)
+	testutil.Must(t, err)
 	if a.IP.To4() == nil {
 		a.Flags = 0x02 // IFA_F_NODAD: it is there at once
 	}
-	must(t, h.AddrAdd(l, a))
+	testutil.Must(t, h.AddrAdd(l, a))
 	t.Cleanup(func() { _ = h.AddrDel(l, a) }) // the link may be gone by then
 }
 
@@ -39,7 +40,7 @@ func addAddr(t *testing.T, ns *link.Namespace, name, addr string) {
 func hostListens(t *testing.T, addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", addr)
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 	go echo(l)
 }
@@ -55,8 +56,8 @@ func TestHostIsClosed(t *testing.T) {
 	for _, a := range []string{agent, azure} { // what clouds have beside the host
 		addAddr(t, ext, "eth0", a+"/32")
 		ext0, err := netlink.LinkByName("ext0")
-		must(t, err)
-		must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: ext0.Attrs().Index, Dst: &net.IPNet{IP: netip.MustParseAddr(a).AsSlice(), Mask: net.CIDRMask(32, 32)}}))
+		testutil.Must(t, err)
+		testutil.Must(t, netlink.RouteAdd(&netlink.Route{LinkIndex: ext0.Attrs().Index, Dst: &net.IPNet{IP: netip.MustParseAddr(a).AsSlice(), Mask: net.CIDRMask(32, 32)}}))
 	}
 	listenIn(t, ext, 8000)
 	hostListens(t, ":7000") // all addresses, IPv4 and IPv6
@@ -71,7 +72,7 @@ func TestHostIsClosed(t *testing.T) {
 	if out, err := nft.CombinedOutput(); err != nil {
 		t.Fatalf("nft: %v: %s", err, out)
 	}
-	t.Cleanup(func() { must(t, exec.Command("nft", "delete", "table", "ip", "publish").Run()) })
+	t.Cleanup(func() { testutil.Must(t, exec.Command("nft", "delete", "table", "ip", "publish").Run()) })
 
 	c := newCloud(t, netfw.Config{Masquerade: true, Services: []netfw.Service{
 		{Protocol: netfw.TCP, Port: 7010}, {Protocol: netfw.TCP, Addr: netip.MustParseAddr(hostAddr), Port: 7011}}})
@@ -88,8 +89,8 @@ func TestHostIsClosed(t *testing.T) {
 	})
 	addAddr(t, named.ns, "eth0", "fd00::a/64")
 	eth, err := named.ns.Handle.LinkByName("eth0")
-	must(t, err)
-	must(t, named.ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Gw: net.ParseIP("fe80::1")}))
+	testutil.Must(t, err)
+	testutil.Must(t, named.ns.Handle.RouteAdd(&netlink.Route{LinkIndex: eth.Attrs().Index, Gw: net.ParseIP("fe80::1")}))
 
 	for _, g := range []*guest{named, shared} {
 		for _, addr := range []string{hostAddr + ":7010", hostAddr + ":7011", outsideAddr + ":8000"} {
@@ -144,7 +145,7 @@ func (g *guest) reachesNone(addrs ...string) {
 func (c *cloud) hostFlows(dst string) []*netlink.ConntrackFlow {
 	c.t.Helper()
 	all, err := netlink.ConntrackTableList(netlink.ConntrackTable, netlink.FAMILY_V4)
-	must(c.t, err)
+	testutil.Must(c.t, err)
 	var to []*netlink.ConntrackFlow
 	for _, f := range all {
 		if f.Forward.DstIP.String() == dst {
@@ -157,8 +158,8 @@ func (c *cloud) hostFlows(dst string) []*netlink.ConntrackFlow {
 // withoutNamed makes /run what it is on a machine on which nobody named a network namespace yet.
 func withoutNamed(t *testing.T) {
 	t.Helper()
-	must(t, mountTmpfs("/run"))
-	t.Cleanup(func() { must(t, unmount("/run")) })
+	testutil.Must(t, mountTmpfs("/run"))
+	t.Cleanup(func() { testutil.Must(t, unmount("/run")) })
 }
 
 // Somebody else adds a network namespace while guests run: "ip netns" mounts the folder of the names upon itself when it is the first.
@@ -183,7 +184,7 @@ func TestNetworksAreRemovedDespiteForeignNamespaces(t *testing.T) {
 				t.Fatalf("ip netns add: %v: %s", err, out)
 			}
 			for range 2 {
-				must(t, c.host.Remove(t.Context(), vpc))
+				testutil.Must(t, c.host.Remove(t.Context(), vpc))
 				if left, err := c.host.Leftovers(t.Context()); err != nil || len(left) != 1 || left[0].Kind != "table" {
 					t.Errorf("%v is left, %v", left, err)
 				}

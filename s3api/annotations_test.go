@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestAnnotationResponses compares responses with those of Amazon. The documents were recorded in us-east-1 in September 2026
@@ -43,7 +44,7 @@ func TestAnnotationResponses(t *testing.T) {
 	f.do("PUT", "/bkt/c", "x", sse+"algorithm: AES256", sse+"key: MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=", sse+"key-MD5: KYvwGXoFFJ42a2u2GDWhwQ==")
 	for i := range object.MaxAnnotations {
 		_, err := f.objects.Annotations.PutAnnotation(context.Background(), owner, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: fmt.Sprint("n", i), Body: strings.NewReader("x"), Size: 1})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	for _, c := range []struct {
 		method, target, body string
@@ -133,7 +134,7 @@ func TestAnnotationsGoToOtherServers(t *testing.T) {
 	defer old.Close()
 	ctx, c := context.Background(), source.client()
 	for name, url := range map[string]string{"new": "http://" + destination.addr, "old": old.URL} {
-		must(t, source.targets.Put(ctx, delivery.Target{Name: name, Kind: delivery.S3, URL: url, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret), Accounts: []string{testAccount}}))
+		testutil.Must(t, source.targets.Put(ctx, delivery.Target{Name: name, Kind: delivery.S3, URL: url, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret), Accounts: []string{testAccount}}))
 	}
 	rule := func(name string, n int32) types.ReplicationRule {
 		return types.ReplicationRule{Status: "Enabled", ID: &name, Priority: &n, Filter: &types.ReplicationRuleFilter{Prefix: &name},
@@ -141,15 +142,15 @@ func TestAnnotationsGoToOtherServers(t *testing.T) {
 	}
 	_, err := c.PutBucketReplication(ctx, &s3.PutBucketReplicationInput{Bucket: src, ReplicationConfiguration: &types.ReplicationConfiguration{
 		Role: source.role(testAccount), Rules: []types.ReplicationRule{rule("new", 1), rule("old", 2)}}})
-	must(t, err)
+	testutil.Must(t, err)
 	for key, want := range map[string]types.ReplicationStatus{"new": "COMPLETED", "old": "FAILED"} {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: src, Key: &key, Body: strings.NewReader("x")})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = c.PutObjectAnnotation(ctx, &s3.PutObjectAnnotationInput{Bucket: src, Key: &key, AnnotationName: aws.String("n"), AnnotationPayload: strings.NewReader("carried")})
-		must(t, err)
-		eventually(t, "the annotation of "+key+" is not "+string(want), func() bool {
+		testutil.Must(t, err)
+		testutil.Eventually(t, "the annotation of "+key+" is not "+string(want), func() bool {
 			a, err := c.GetObjectAnnotation(ctx, &s3.GetObjectAnnotationInput{Bucket: src, Key: &key, AnnotationName: aws.String("n")})
-			must(t, err)
+			testutil.Must(t, err)
 			a.AnnotationPayload.Close()
 			return a.ReplicationStatus == want
 		})

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -26,7 +27,7 @@ func TestHiddenRequests(t *testing.T) {
 	f := start(t)
 	open := f.listed("open", "ObjectWriter")
 	_, err := f.client().PutBucketAcl(context.Background(), &s3.PutBucketAclInput{Bucket: open, ACL: "public-read-write"})
-	must(t, err)
+	testutil.Must(t, err)
 	hidden := "PUT /open/hidden HTTP/1.1\r\nHost: " + f.addr + "\r\nContent-Length: 1\r\n\r\nx"
 	length := fmt.Sprintf("Content-Length: %d", len(hidden))
 	chunked := "0\r\n\r\n" + hidden
@@ -56,8 +57,8 @@ func TestHiddenRequests(t *testing.T) {
 			}
 			c := f.dial()
 			_, err := io.WriteString(c, "POST /open/first "+version+"\r\nHost: "+f.addr+"\r\nConnection: keep-alive\r\n"+r.fields+"\r\n\r\n"+r.body)
-			must(t, err)
-			must(t, c.CloseWrite())
+			testutil.Must(t, err)
+			testutil.Must(t, c.CloseWrite())
 			_, _ = io.Copy(io.Discard, c)
 			c.Close()
 			if f.nobody("HEAD", "/open/hidden") != 404 {
@@ -69,7 +70,7 @@ func TestHiddenRequests(t *testing.T) {
 	// Send the second request openly. It must succeed, because otherwise the test would find nothing.
 	c := f.dial()
 	_, err = io.WriteString(c, "PUT /open/first HTTP/1.1\r\nHost: "+f.addr+"\r\nContent-Length: 0\r\n\r\n"+hidden)
-	must(t, err)
+	testutil.Must(t, err)
 	for range 2 {
 		if a := c.read("PUT"); a.status != 200 {
 			t.Errorf("%d %s", a.status, a.body)
@@ -87,16 +88,16 @@ func TestWidenedLinks(t *testing.T) {
 	f.versioned("bkt")
 	put := func(key, body string) string {
 		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String("bkt"), Key: &key, Body: strings.NewReader(body)})
-		must(t, err)
+		testutil.Must(t, err)
 		return *out.VersionId
 	}
 	old := put("a/k", "an old version")
 	put("a/k", "open")
 	put("k", "another object")
 	link, err := s3.NewPresignClient(c).PresignGetObject(ctx, &s3.GetObjectInput{Bucket: aws.String("bkt"), Key: aws.String("a/k")})
-	must(t, err)
+	testutil.Must(t, err)
 	u, err := url.Parse(link.URL)
-	must(t, err)
+	testutil.Must(t, err)
 	query := u.RawQuery
 	ask := func(method, path, query string, header ...string) (int, string) {
 		a := f.anonymous(method, path+"?"+query, "", header...)
@@ -243,11 +244,11 @@ func TestOtherAccounts(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	f.versioned("mine")
-	must(t, party{Client: c}.put(aws.String("mine"), "k", ""))
+	testutil.Must(t, party{Client: c}.put(aws.String("mine"), "k", ""))
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: aws.String("mine"), Key: aws.String("k")})
-	must(t, err)
+	testutil.Must(t, err)
 	_, eve, err := f.iam.CreateUser(ctx, "eve", iam.CreateUserOptions{})
-	must(t, err)
+	testutil.Must(t, err)
 	ask := func(row *s3api.Row, id, secret string) response { return f.try(row, "mine", *up.UploadId, id, secret) }
 	rows := s3api.Rows()
 	state := func() string {
@@ -296,12 +297,12 @@ func TestPartsOfOlderVersions(t *testing.T) {
 	}
 	upload := func(acl types.ObjectCannedACL) *string {
 		up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("k"), ACL: acl})
-		must(t, err)
+		testutil.Must(t, err)
 		part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("k"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader(string(acl))})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("k"), UploadId: up.UploadId,
 			MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}})
-		must(t, err)
+		testutil.Must(t, err)
 		return up.UploadId
 	}
 	secret, open := upload("private"), upload("public-read")
@@ -311,7 +312,7 @@ func TestPartsOfOlderVersions(t *testing.T) {
 	if a := ask(secret); a.code() != "AccessDenied" {
 		t.Errorf("a part of the private version: %d %s", a.status, a.body)
 	}
-	must(t, party{Client: c}.put(b, "k", "public-read"))
+	testutil.Must(t, party{Client: c}.put(b, "k", "public-read"))
 	if a := ask(open); a.status != 200 {
 		t.Errorf("a part of an older public version: %d %s", a.status, a.body)
 	}
@@ -324,9 +325,9 @@ func TestTagsOfOlderVersions(t *testing.T) {
 	ctx, c, b := context.Background(), f.client(), f.versioned("bkt")
 	put := func(tag string) *s3.PutObjectOutput {
 		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("k"), Body: strings.NewReader(tag), Tagging: &tag})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = c.PutObjectAnnotation(ctx, &s3.PutObjectAnnotationInput{Bucket: b, Key: aws.String("k"), AnnotationName: aws.String("n"), AnnotationPayload: strings.NewReader("x")})
-		must(t, err)
+		testutil.Must(t, err)
 		return out
 	}
 	secret, open, last := put("secret=yes"), put("secret=no"), put("secret=no")
@@ -358,7 +359,7 @@ func TestTagsOfOlderVersions(t *testing.T) {
 		wantCode(t, "another older version", step.do(open), "")
 	}
 	_, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("k"), VersionId: last.VersionId})
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 // TestPoliciesSeeWhatCounts checks that conditions are only evaluated with values that affect the object. Others must be

@@ -17,6 +17,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/compat"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -33,7 +34,7 @@ func compare(t *testing.T, all []difference) {
 	for _, name := range compat.Names() {
 		t.Run(name, func(t *testing.T) {
 			d, err := compat.Parse(name)
-			must(t, err)
+			testutil.Must(t, err)
 			f := start(t, func(c *s3api.Config) { c.Dialect, c.LogInterval = d, 30*time.Millisecond })
 			for _, x := range all {
 				t.Run(x.field, func(t *testing.T) {
@@ -72,7 +73,7 @@ func TestDialectBuckets(t *testing.T) {
 				_, err := f.client().CreateBucket(ctx, &s3.CreateBucketInput{Bucket: b, ACL: acl, ObjectOwnership: "ObjectWriter"})
 				made := outcome(err)
 				out, err := f.client().GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
-				must(t, err)
+				testutil.Must(t, err)
 				return fmt.Sprintf("%s, %d grants", made, len(out.Grants))
 			}
 			return again("") + "; " + again("public-read") + "; " + again("private")
@@ -82,7 +83,7 @@ func TestDialectBuckets(t *testing.T) {
 			b := f.listed("status", types.ObjectOwnershipObjectWriter)
 			status := func(acl types.BucketCannedACL) string {
 				_, err := f.client().PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: acl})
-				must(t, err)
+				testutil.Must(t, err)
 				return f.brief("GET", "/status?policyStatus", "", "IsPublic")
 			}
 			return status("private") + "; " + status("public-read") + "; " + status("authenticated-read")
@@ -111,16 +112,16 @@ func TestDialectBuckets(t *testing.T) {
 					{Grantee: &types.Grantee{Type: "Group", URI: aws.String("http://acs.amazonaws.com/groups/global/AllUsers")}, Permission: "WRITE"},
 					{Grantee: &types.Grantee{Type: "Group", URI: aws.String("http://acs.amazonaws.com/groups/global/AllUsers")}, Permission: "READ"},
 				}}})
-			must(t, err)
+			testutil.Must(t, err)
 			out, err := f.client().GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
-			must(t, err)
+			testutil.Must(t, err)
 			return strings.ReplaceAll(grants(out.Grants), me, "me")
 		}, "me=FULL_CONTROL AllUsers=WRITE AllUsers=READ", "AllUsers=WRITE AllUsers=READ me=FULL_CONTROL"},
 		{"GrantsByEmail", func(t *testing.T, f *fixture) string {
 			b := f.listed("mail", types.ObjectOwnershipObjectWriter)
 			for name, address := range map[string]string{"one": "one@example.com", "two": "shared@example.com", "three": "shared@example.com"} {
 				_, _, err := f.iam.CreateUser(ctx, name, iam.CreateUserOptions{Email: address})
-				must(t, err)
+				testutil.Must(t, err)
 			}
 			var got []string
 			for _, address := range []string{"one@example.com", "nobody@example.com", "shared@example.com", ""} {
@@ -131,7 +132,7 @@ func TestDialectBuckets(t *testing.T) {
 				got = append(got, f.brief("PUT", "/mail?acl", body, ""))
 			}
 			out, err := f.client().GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
-			must(t, err)
+			testutil.Must(t, err)
 			list := ""
 			for _, g := range out.Grants {
 				list += aws.ToString(g.Grantee.DisplayName) + "=" + string(g.Permission) + " "
@@ -151,7 +152,7 @@ func TestDialectBuckets(t *testing.T) {
 			"200; 200; 403 AccessDenied; 403 AccessDenied; 403 AccessDenied"},
 		{"ExcessTagsInvalid", func(t *testing.T, f *fixture) string {
 			f.bucket("tags")
-			must(t, f.succeeds("PUT", "/tags/key"))
+			testutil.Must(t, f.succeeds("PUT", "/tags/key"))
 			eleven := "x-amz-tagging: a=&b=&c=&d=&e=&f=&g=&h=&i=&j=&k="
 			set := "<Tagging><TagSet>"
 			for _, k := range "abcdefghijk" {
@@ -165,13 +166,13 @@ func TestDialectBuckets(t *testing.T) {
 		}, "200; 400 InvalidArgument", "200; 400 InvalidRetentionPeriod"},
 		{"EmptyTokenStarts", func(t *testing.T, f *fixture) string {
 			f.bucket("empty")
-			must(t, f.succeeds("PUT", "/empty/key"))
+			testutil.Must(t, f.succeeds("PUT", "/empty/key"))
 			a := f.do("GET", "/empty?list-type=2&continuation-token=&start-after=l", "")
 			return fmt.Sprint(brief(a, "Key"), " ", strings.Contains(a.body, "<ContinuationToken></ContinuationToken>"))
 		}, "400 InvalidArgument false", "200 key true"},
 		{"StartAfterBesideToken", func(t *testing.T, f *fixture) string {
 			f.bucket("after")
-			must(t, errors.Join(f.succeeds("PUT", "/after/a"), f.succeeds("PUT", "/after/b"), f.succeeds("PUT", "/after/c")))
+			testutil.Must(t, errors.Join(f.succeeds("PUT", "/after/a"), f.succeeds("PUT", "/after/b"), f.succeeds("PUT", "/after/c")))
 			first := f.do("GET", "/after?list-type=2&start-after=a&max-keys=1", "")
 			token := element(first.body, "NextContinuationToken")
 			next := f.do("GET", "/after?list-type=2&start-after=a&continuation-token="+url.QueryEscape(token), "")
@@ -179,7 +180,7 @@ func TestDialectBuckets(t *testing.T) {
 		}, "a, c, ", "a, c, a"},
 		{"NoTenantNamed", func(t *testing.T, f *fixture) string {
 			f.bucket("plain")
-			must(t, f.succeeds("PUT", "/plain/key"))
+			testutil.Must(t, f.succeeds("PUT", "/plain/key"))
 			made := f.brief("PUT", "/%3Amade", "", "")
 			return strings.Join([]string{
 				f.brief("GET", "/%3Aplain", "", "Key"), f.brief("GET", "/%3Aplain/key", "", ""), brief(f.anonymous("GET", "/:plain/key", ""), ""),

@@ -9,6 +9,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestDialectPolicies(t *testing.T) {
@@ -37,7 +39,7 @@ func TestDialectPolicies(t *testing.T) {
 				"arn:aws:iam::*:root", "a/b", "arn:aws:iam::s3tenant1:group/g", "arn:aws:s3:::tenants"} {
 				got = append(got, put(f, "tenants", statement("s", p, "arn:aws:s3:::tenants")))
 			}
-			must(t, f.succeeds("PUT", "/tenants/key"))
+			testutil.Must(t, f.succeeds("PUT", "/tenants/key"))
 			return strings.Join(got, "; ") + "; others: " + list(other.Client, "tenants") + ", anonymous: " + brief(f.anonymous("GET", "/tenants", ""), "")
 		}, strings.Repeat("400 MalformedPolicy; ", 8) + "others: 403 AccessDenied, anonymous: 403 AccessDenied",
 			strings.Repeat("200; ", 4) + strings.Repeat("400 MalformedPolicy; ", 4) + "others: 403 AccessDenied, anonymous: 403 AccessDenied"},
@@ -113,7 +115,7 @@ func TestDialectLogging(t *testing.T) {
 			var got []string
 			for _, name := range []string{"plain-itself", "plain-encrypted", "plain-paid", "plain-logged"} {
 				f.bucket(name)
-				must(t, targets[name](&name))
+				testutil.Must(t, targets[name](&name))
 				f.putPolicy(name, letLogs(name, logService, f.owner()))
 				from := source
 				if name == "plain-itself" {
@@ -127,7 +129,7 @@ func TestDialectLogging(t *testing.T) {
 			target, source := f.bucket("by-policy"), "of-another"
 			other := f.party("by-policy-other")
 			_, err := other.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &source})
-			must(t, err)
+			testutil.Must(t, err)
 			mine := f.bucket("of-mine")
 			try := func(principal, account string) string {
 				f.putPolicy(target, letLogs(target, principal, account))
@@ -154,7 +156,7 @@ func TestDialectLogging(t *testing.T) {
 			put := logTo(f.client(), source, target, types.TargetGrant{Permission: "READ",
 				Grantee: &types.Grantee{Type: "CanonicalUser", ID: aws.String(f.owner())}})
 			out, err := f.client().GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: &source})
-			must(t, err)
+			testutil.Must(t, err)
 			format := out.LoggingEnabled.TargetObjectKeyFormat
 			return fmt.Sprint(put, ", ", len(out.LoggingEnabled.TargetGrants), " grants, format ", format != nil && format.SimplePrefix != nil)
 		}, "200, 1 grants, format false", "200, 0 grants, format true"},
@@ -168,13 +170,13 @@ func TestDialectLogsAreDelivered(t *testing.T) {
 		source, target := "delivered-source", f.bucket("delivered-logs")
 		other := f.party("delivered-other")
 		_, err := other.CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: &source})
-		must(t, err)
+		testutil.Must(t, err)
 		f.putPolicy(target, letLogs(target, logService, other.canonical))
 		set := logTo(other.Client, source, target)
 		if set != "200" {
 			return set
 		}
-		must(t, other.put(&source, "key", ""))
+		testutil.Must(t, other.put(&source, "key", ""))
 		f.logsOf(target, "log/", 1)
 		return set + ", delivered"
 	}, "400 InvalidTargetBucketForLogging", "200, delivered"}})

@@ -7,6 +7,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func md5Header(body string) string {
@@ -235,7 +237,7 @@ func TestAuthenticationErrors(t *testing.T) {
 		c := f.dial()
 		defer c.Close()
 		_, err := io.WriteString(c, r.wire())
-		must(t, err)
+		testutil.Must(t, err)
 		return c.read(r.method)
 	}
 	signed := func(change func(*rawRequest), keyID, secret string) response {

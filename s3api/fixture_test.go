@@ -32,6 +32,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -120,26 +121,26 @@ func start(t testing.TB, options ...option) *fixture {
 	conf := local.Default("kv")
 	conf.FS, conf.Shards, conf.CacheBytes, conf.MemTableBytes, conf.ReserveBytes = mem, 4, 8<<20, 4<<20, 0
 	store, err := local.Open(conf)
-	must(t, err)
+	testutil.Must(t, err)
 
 	b, err := ring.New(ring.Config{Power: 4, Replicas: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	id, err := b.Add(ring.Device{Weight: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	dev, err := blob.Open(ctx, blob.Options{FS: mem, Dir: "dev", Device: id, Reserve: -1, SegmentSize: 256 << 20, Preallocate: 1 << 20})
-	must(t, err)
+	testutil.Must(t, err)
 	placement, _, err := b.Build(time.Now(), 1)
-	must(t, err)
+	testutil.Must(t, err)
 	pool, err := blobpool.New(blobpool.DefaultConfig(), placement, map[blobref.DeviceID]blobpool.Device{id: blobpool.Local{Device: dev}})
-	must(t, err)
+	testutil.Must(t, err)
 
 	sealer, err := iam.NewSealer(bytes.Repeat([]byte{7}, 32))
-	must(t, err)
+	testutil.Must(t, err)
 	who, err := iam.Open(ctx, iam.Config{Store: store, Sealer: sealer, Root: iam.RootOptions{
 		AccessKeyID: testKeyID, Secret: iam.NewSecret(testSecret), AccountID: testAccount}})
-	must(t, err)
+	testutil.Must(t, err)
 	keys, err := kms.Open(ctx, kms.Config{Store: store, Sealer: sealer})
-	must(t, err)
+	testutil.Must(t, err)
 	targets := delivery.NewTargets(store, sealer, testAccount)
 	publisher, replicas := delivery.NewPublisher(targets), delivery.NewReplicator(targets)
 	f := &fixture{t: t, store: store, targets: targets, iam: who, logs: &bytes.Buffer{}}
@@ -152,12 +153,12 @@ func start(t testing.TB, options ...option) *fixture {
 	}
 	objects, err := object.Open(ctx, object.Config{Store: store, Blobs: pool, IAM: who, Keys: keys, Workers: true,
 		Publisher: publisher, Replicator: replicas, Dialect: cfg.Dialect})
-	must(t, err)
+	testutil.Must(t, err)
 	f.objects, cfg.Objects = objects, objects
 	f.server, err = s3api.New(cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	f.addr = ln.Addr().String()
 	served := make(chan error, 1)
 	go func() { served <- f.server.Serve(ln) }()
@@ -193,13 +194,6 @@ func (l *lockedWriter) Write(p []byte) (int, error) {
 	return l.w.Write(p)
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
@@ -231,7 +225,7 @@ func (f *fixture) client(options ...func(*s3.Options)) *s3.Client {
 func (f *fixture) bucket(name string) string {
 	f.t.Helper()
 	_, err := f.client().CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: &name})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	return name
 }
 
@@ -245,7 +239,7 @@ type conn struct {
 func (f *fixture) dial() *conn {
 	f.t.Helper()
 	c, err := net.Dial("tcp", f.addr)
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	_ = c.SetDeadline(time.Now().Add(60 * time.Second))
 	f.t.Cleanup(func() { c.Close() })
 	return &conn{Conn: c, t: f.t, br: bufio.NewReader(c)}
@@ -309,7 +303,7 @@ func (f *fixture) anonymous(method, target, body string, header ...string) respo
 	r := newRequest(method, target, body, header...)
 	r.header = append(r.header, "Host: "+f.addr)
 	_, err := io.WriteString(c, r.wire())
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	return c.read(method)
 }
 
@@ -324,7 +318,7 @@ func errorCode(err error) string {
 func urlDecode(t testing.TB, s string) string {
 	t.Helper()
 	d, err := url.QueryUnescape(s)
-	must(t, err)
+	testutil.Must(t, err)
 	return d
 }
 

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // FuzzRequest sends correctly signed requests with arbitrary contents. Each must get a response that is no internal error.
@@ -44,7 +46,7 @@ func FuzzRequest(f *testing.F) {
 		r := newRequest(method, target, body, header...)
 		r.sign(s.addr, testKeyID, testSecret)
 		c, err := net.Dial("tcp", s.addr)
-		must(t, err)
+		testutil.Must(t, err)
 		defer c.Close()
 		_ = c.SetDeadline(time.Now().Add(60 * time.Second))
 		go func() { _, _ = io.WriteString(c, r.wire()) }()

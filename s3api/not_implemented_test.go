@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestEventHolds checks that event holds are refused, because they are not implemented. If the header were ignored, the
@@ -90,7 +92,7 @@ func TestAbortWhenInitiated(t *testing.T) {
 	f.bucket("bkt")
 	id := element(f.do("POST", "/bkt/k?uploads", "").body, "UploadId")
 	initiated, err := time.Parse(time.RFC3339, element(f.do("GET", "/bkt?uploads", "").body, "Initiated"))
-	must(t, err)
+	testutil.Must(t, err)
 	abort := func(when string) response {
 		return f.do("DELETE", "/bkt/k?uploadId="+id, "", "x-amz-if-match-initiated-time: "+when)
 	}

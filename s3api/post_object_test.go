@@ -16,6 +16,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // form is a browser-based upload. The fields are sent in order.
@@ -34,11 +36,11 @@ func (m form) encode(t *testing.T) (body, contentType string) {
 	}
 	if !m.noFile {
 		fw, err := w.CreateFormFile("file", "my photo.jpg")
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = io.WriteString(fw, m.file)
-		must(t, err)
+		testutil.Must(t, err)
 	}
-	must(t, w.Close())
+	testutil.Must(t, w.Close())
 	return b.String(), "Content-Type: " + w.FormDataContentType()
 }
 
@@ -239,7 +241,7 @@ func TestPostObjectAndAccess(t *testing.T) {
 	// The policy of the form is checked with the final key. The permission to write also includes tags.
 	f.listed("named-forms", "ObjectWriter")
 	_, err := f.client().PutBucketAcl(context.Background(), &s3.PutBucketAclInput{Bucket: aws.String("named-forms"), ACL: "public-read-write"})
-	must(t, err)
+	testutil.Must(t, err)
 	for name, want := range map[string]int{"my": 201, "other": 403} {
 		m := form{file: "x", fields: append([][2]string{{"key", "${filename}"}, {"success_action_status", "201"}},
 			policyV2(time.Now().Add(time.Minute), `{"bucket": "named-forms"}, ["starts-with", "$key", "`+name+`"], {"success_action_status": "201"}`)...)}

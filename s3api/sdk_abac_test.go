@@ -15,6 +15,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -24,7 +25,7 @@ func (f *fixture) tagged(name, tag string) *string {
 	f.t.Helper()
 	f.versioned(name)
 	if tag != "" {
-		must(f.t, f.tag(name, tag))
+		testutil.Must(f.t, f.tag(name, tag))
 	}
 	f.abac(name, "Enabled")
 	return &name
@@ -33,7 +34,7 @@ func (f *fixture) tagged(name, tag string) *string {
 func (f *fixture) abac(bucket string, status types.BucketAbacStatus) {
 	f.t.Helper()
 	_, err := f.client().PutBucketAbac(context.Background(), &s3.PutBucketAbacInput{Bucket: &bucket, AbacStatus: &types.AbacStatus{Status: status}})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 }
 
 // tag sets a tag of a bucket with S3 Control.
@@ -52,13 +53,13 @@ func TestTagsOfBucketsDecide(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	_, key, err := f.iam.CreateUser(ctx, "mia", iam.CreateUserOptions{AccountID: testAccount})
-	must(t, err)
+	testutil.Must(t, err)
 	uploads := map[string]string{}
 	for bucket, tag := range map[string]string{"blue": "team=blue", "red": "team=red", "plain": "", "off": "team=blue"} {
 		b := f.tagged(bucket, tag)
-		must(t, party{Client: c}.put(b, "k", ""))
+		testutil.Must(t, party{Client: c}.put(b, "k", ""))
 		up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("k")})
-		must(t, err)
+		testutil.Must(t, err)
 		uploads[bucket] = *up.UploadId
 	}
 	f.abac("off", "Disabled")
@@ -90,7 +91,7 @@ func TestTagsOfBucketsInPolicies(t *testing.T) {
 	blue, red, plain := f.tagged("blue", "team=blue"), f.tagged("red", "team=red"), f.tagged("plain", "")
 	all := []*string{blue, red, plain}
 	for _, b := range all {
-		must(t, party{Client: c}.put(b, "k", ""))
+		testutil.Must(t, party{Client: c}.put(b, "k", ""))
 	}
 	mia := f.user("mia", testAccount, `{"Effect":"Allow","Action":"s3:*","Resource":"*"},
 		{"Effect":"Deny","Action":"s3:*","Resource":"*","Condition":{"StringNotEquals":{"aws:ResourceTag/team":"blue"}}}`)
@@ -108,19 +109,19 @@ func TestTagsOfBucketsInPolicies(t *testing.T) {
 		}
 	}
 	link, err := s3.NewPresignClient(mia.Client).PresignGetObject(ctx, &s3.GetObjectInput{Bucket: red, Key: aws.String("k")})
-	must(t, err)
+	testutil.Must(t, err)
 	path := strings.TrimPrefix(link.URL, "http://"+f.addr)
 	if a := f.anonymous("GET", path, ""); a.code() != "AccessDenied" {
 		t.Errorf("a link to red: %d %s", a.status, a.body)
 	}
-	must(t, f.tag("red", "team=blue"))
+	testutil.Must(t, f.tag("red", "team=blue"))
 	if a := f.anonymous("GET", path, ""); a.status != 200 {
 		t.Errorf("a link to what has become blue: %d %s", a.status, a.body)
 	}
 	// Condition keys are case-insensitive, so a second tag that only differs in case changes nothing.
-	must(t, f.tag("red", "Team=red"))
+	testutil.Must(t, f.tag("red", "Team=red"))
 	wantCode(t, "a second tag", mia.get(red, "k"), "")
-	must(t, f.tag("red", "team=red"))
+	testutil.Must(t, f.tag("red", "team=red"))
 
 	// Policies of buckets, for the root of the owner, anonymous requests and other accounts.
 	bob := f.party("bob")
@@ -163,7 +164,7 @@ func TestTagsOfBucketsDecideLater(t *testing.T) {
 	if got := f.replicated(c, "src", "1"); got != "FAILED" {
 		t.Errorf("into a bucket without the tag: %s", got)
 	}
-	must(t, f.tag("dst", "copies=yes"))
+	testutil.Must(t, f.tag("dst", "copies=yes"))
 	if got := f.replicated(c, "src", "2"); got != "COMPLETED" {
 		t.Errorf("into a bucket with the tag: %s", got)
 	}
@@ -174,15 +175,15 @@ func TestTagsOfBucketsDecideLater(t *testing.T) {
 		"Condition":{"StringEquals":{"s3:BucketTag/logs":"yes"}}}`)
 	_, err := c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: aws.String("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
 		LoggingEnabled: &types.LoggingEnabled{TargetBucket: aws.String("logs"), TargetPrefix: aws.String("")}}})
-	must(t, err)
+	testutil.Must(t, err)
 	deliver := func() error {
 		return f.objects.DeliverLog(ctx, f.objects.Configs.LoggingOf(ctx, "src"), "log", []byte("x"))
 	}
 	if err := deliver(); errs.KindOf(err) != errs.Denied {
 		t.Errorf("a log for a bucket without the tag: %v", err)
 	}
-	must(t, f.tag("logs", "logs=yes"))
-	must(t, deliver())
+	testutil.Must(t, f.tag("logs", "logs=yes"))
+	testutil.Must(t, deliver())
 }
 
 // TestTagsThatDecideChangeByControl checks that only the tagging actions of S3 Control can change the tags of a bucket
@@ -207,7 +208,7 @@ func TestTagsThatDecideChangeByControl(t *testing.T) {
 	}
 	status("Disabled")
 	f.abac("bkt", "Disabled")
-	must(t, put())
+	testutil.Must(t, put())
 	for range 2 {
 		f.abac("bkt", "Enabled")
 		status("Enabled")
@@ -225,13 +226,13 @@ func TestTagsThatDecideChangeByControl(t *testing.T) {
 			t.Errorf("%v, want %s", refused.err, refused.message)
 		}
 	}
-	must(t, f.tag("bkt", "b=2"))
+	testutil.Must(t, f.tag("bkt", "b=2"))
 	if got, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: b}); err != nil || len(got.TagSet) != 2 {
 		t.Errorf("%+v %v", got, err)
 	}
 	f.abac("bkt", "Disabled")
 	status("Disabled")
-	must(t, remove())
+	testutil.Must(t, remove())
 
 	// The permissions to set tags and to enable access control by tags are independent.
 	sam := f.user("sam", testAccount, `{"Effect":"Allow","Action":["s3:*Tag*","s3:GetBucketAbac"],"Resource":"*"}`)
@@ -243,8 +244,8 @@ func TestTagsThatDecideChangeByControl(t *testing.T) {
 	// A new bucket with the same name does not have the setting.
 	f.abac("bkt", "Enabled")
 	_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	f.bucket("bkt")
 	status("Disabled")
-	must(t, put())
+	testutil.Must(t, put())
 }

@@ -12,13 +12,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // stranger returns a client of another account, and the ID of the account.
 func (f *fixture) stranger(name string) (*s3.Client, string) {
 	f.t.Helper()
 	u, key, err := f.iam.CreateUser(context.Background(), name, iam.CreateUserOptions{})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	return f.client(func(o *s3.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(key.ID, key.Secret.Reveal(), "")
 	}), u.Account.ID
@@ -28,7 +29,7 @@ func (f *fixture) putPolicy(bucket, statements string) {
 	f.t.Helper()
 	_, err := f.client().PutBucketPolicy(context.Background(), &s3.PutBucketPolicyInput{
 		Bucket: &bucket, Policy: aws.String(`{"Version":"2012-10-17","Statement":[` + statements + `]}`)})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 }
 
 func wantCode(t *testing.T, what string, err error, code string) {
@@ -69,14 +70,14 @@ func TestBucketPolicyDocument(t *testing.T) {
 	_, err = other.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: aws.String(good)})
 	wantCode(t, "put by a stranger", err, "AccessDenied")
 	_, err = c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: aws.String(good)})
-	must(t, err)
+	testutil.Must(t, err)
 	got, err := c.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if *got.Policy != good {
 		t.Errorf("policy %s", *got.Policy)
 	}
 	status, err := c.GetBucketPolicyStatus(ctx, &s3.GetBucketPolicyStatusInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if !*status.PolicyStatus.IsPublic {
 		t.Error("a policy for everybody is not public")
 	}
@@ -91,7 +92,7 @@ func TestBucketPolicyDocument(t *testing.T) {
 	}
 	for range 2 {
 		_, err = c.DeleteBucketPolicy(ctx, &s3.DeleteBucketPolicyInput{Bucket: b})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err = c.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
 	wantCode(t, "get of a deleted one", err, "NoSuchBucketPolicy")
@@ -116,8 +117,8 @@ func TestBucketPolicyDecides(t *testing.T) {
 		_, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b, Prefix: &prefix})
 		return err
 	}
-	must(t, put(c, "red"))
-	must(t, put(c, "blue"))
+	testutil.Must(t, put(c, "red"))
+	testutil.Must(t, put(c, "blue"))
 
 	wantCode(t, "stranger without policy", get(other, "red"), "AccessDenied")
 	if a := f.anonymous("GET", "/decides/red", ""); a.status != 403 || a.code() != "AccessDenied" {
@@ -178,10 +179,10 @@ func TestBucketPolicyDecides(t *testing.T) {
 	// The policy is deleted with its bucket.
 	for _, key := range []string{"red", "blue"} {
 		_, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: &key})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	f.bucket("decides")
 	_, err = c.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
 	wantCode(t, "policy of a bucket made anew", err, "NoSuchBucketPolicy")
@@ -197,7 +198,7 @@ func TestPublicAccessBlock(t *testing.T) {
 	block := func(p types.PublicAccessBlockConfiguration) {
 		t.Helper()
 		_, err := c.PutPublicAccessBlock(ctx, &s3.PutPublicAccessBlockInput{Bucket: b, PublicAccessBlockConfiguration: &p})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	public := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::blocked/*"}]}`
 	fixed := strings.ReplaceAll(public, `"*",`, `{"AWS":"`+account+`"},`)
@@ -210,7 +211,7 @@ func TestPublicAccessBlock(t *testing.T) {
 	wantCode(t, "policy for one account", set(fixed), "")
 
 	_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("k"), Body: strings.NewReader("v")})
-	must(t, err)
+	testutil.Must(t, err)
 	get := func() error {
 		out, err := other.GetObject(ctx, &s3.GetObjectInput{Bucket: b, Key: aws.String("k")})
 		if err == nil {
@@ -220,12 +221,12 @@ func TestPublicAccessBlock(t *testing.T) {
 	}
 	block(types.PublicAccessBlockConfiguration{RestrictPublicBuckets: aws.Bool(true)})
 	got, err := c.GetPublicAccessBlock(ctx, &s3.GetPublicAccessBlockInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if p := got.PublicAccessBlockConfiguration; !*p.RestrictPublicBuckets || *p.BlockPublicPolicy || *p.IgnorePublicAcls || *p.BlockPublicAcls {
 		t.Errorf("public access block %+v", p)
 	}
 	wantCode(t, "an account that is named", get(), "")
-	must(t, set(public))
+	testutil.Must(t, set(public))
 	wantCode(t, "stranger under a restricted policy", get(), "AccessDenied")
 	if a := f.anonymous("GET", "/blocked/k", ""); a.status != 403 {
 		t.Errorf("anonymous under a restricted policy: %d", a.status)
@@ -236,7 +237,7 @@ func TestPublicAccessBlock(t *testing.T) {
 	_, err = other.DeletePublicAccessBlock(ctx, &s3.DeletePublicAccessBlockInput{Bucket: b})
 	wantCode(t, "delete by a stranger", err, "AccessDenied")
 	_, err = c.DeletePublicAccessBlock(ctx, &s3.DeletePublicAccessBlockInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	wantCode(t, "stranger without the block", get(), "")
 	if a := f.anonymous("GET", "/blocked/k", ""); a.status != 200 {
 		t.Errorf("anonymous without the block: %d", a.status)
@@ -256,12 +257,12 @@ func TestCORS(t *testing.T) {
 	wantCode(t, "bad method", set(types.CORSRule{AllowedMethods: []string{"PATCH"}, AllowedOrigins: any}), "InvalidRequest")
 	wantCode(t, "two wildcards", set(types.CORSRule{AllowedMethods: []string{"GET"}, AllowedOrigins: []string{"a*b*"}}), "InvalidRequest")
 	wantCode(t, "exposed wildcard", set(types.CORSRule{AllowedMethods: []string{"GET"}, AllowedOrigins: any, ExposeHeaders: any}), "InvalidRequest")
-	must(t, set(
+	testutil.Must(t, set(
 		types.CORSRule{ID: aws.String("one"), AllowedMethods: []string{"GET", "PUT"}, AllowedOrigins: []string{"http://*.example.com"},
 			AllowedHeaders: []string{"X-Amz-*", "content-type"}, ExposeHeaders: []string{"ETag", "x-amz-version-id"}, MaxAgeSeconds: aws.Int32(60)},
 		types.CORSRule{AllowedMethods: []string{"GET"}, AllowedOrigins: any}))
 	got, err := c.GetBucketCors(ctx, &s3.GetBucketCorsInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if r := got.CORSRules; len(r) != 2 || *r[0].ID != "one" || r[0].AllowedOrigins[0] != "http://*.example.com" || *r[0].MaxAgeSeconds != 60 || r[1].MaxAgeSeconds != nil {
 		t.Errorf("rules %+v", r)
 	}
@@ -324,7 +325,7 @@ func TestCORS(t *testing.T) {
 	_, err = other.DeleteBucketCors(ctx, &s3.DeleteBucketCorsInput{Bucket: b})
 	wantCode(t, "delete by a stranger", err, "AccessDenied")
 	_, err = c.DeleteBucketCors(ctx, &s3.DeleteBucketCorsInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	for method, header := range map[string][]string{"GET": {"Origin: http://a", "Access-Control-Request-Method: GET"}, "OPTIONS": {"Origin: http://a"}} {
 		a := f.anonymous("OPTIONS", "/cors/key", "", header...)
 		if a.status != 403 || !strings.Contains(a.body, "CORS is not enabled for this bucket.</Message><Method>"+method+"</Method><ResourceType>BUCKET</ResourceType>") {
@@ -340,7 +341,7 @@ func TestAbsenceAndListing(t *testing.T) {
 	f.bucket("absent")
 	f.putPolicy("absent", `{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::absent","Condition":{"StringLike":{"s3:prefix":"open/*"}}},
 		{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::absent/readable/*"}`)
-	must(t, party{Client: f.client()}.put(aws.String("absent"), "open/there", ""))
+	testutil.Must(t, party{Client: f.client()}.put(aws.String("absent"), "open/there", ""))
 	for target, want := range map[string]int{
 		"/absent/open/there": 403, "/absent/open/not-there": 404, "/absent/closed": 403, "/absent/readable/not-there": 403,
 	} {
@@ -352,8 +353,8 @@ func TestAbsenceAndListing(t *testing.T) {
 	}
 	b := f.listed("absent-lists", "ObjectWriter")
 	_, err := f.client().PutBucketAcl(context.Background(), &s3.PutBucketAclInput{Bucket: b, ACL: "public-read"})
-	must(t, err)
-	must(t, party{Client: f.client()}.put(b, "there", ""))
+	testutil.Must(t, err)
+	testutil.Must(t, party{Client: f.client()}.put(b, "there", ""))
 	for target, want := range map[string]int{"/absent-lists/there": 403, "/absent-lists/not-there": 404} {
 		if got := f.nobody("GET", target); got != want {
 			t.Errorf("GET %s: %d, want %d", target, got, want)
@@ -368,7 +369,7 @@ func TestExpectIsAuthorized(t *testing.T) {
 	c := f.dial()
 	defer c.Close()
 	_, err := fmt.Fprintf(c, "PUT /expect/k HTTP/1.1\r\nHost: %s\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n", f.addr)
-	must(t, err)
+	testutil.Must(t, err)
 	if a := c.read("PUT"); a.status != 403 {
 		t.Errorf("answer %d", a.status)
 	}

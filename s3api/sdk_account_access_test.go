@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3control/types"
 
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestAccountPublicAccessBlock checks that the settings of an account apply to all of its buckets, whatever the settings of
@@ -34,25 +35,25 @@ func TestAccountPublicAccessBlock(t *testing.T) {
 	// of its own.
 	f.bucket("by-policy")
 	byList := f.listed("by-list", s3types.ObjectOwnershipObjectWriter)
-	must(t, f.succeeds("PUT", "/by-policy/key"))
+	testutil.Must(t, f.succeeds("PUT", "/by-policy/key"))
 	public := `{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::by-policy/*"}`
 	f.putPolicy("by-policy", public)
 	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: byList, ACL: s3types.BucketCannedACLPublicRead})
-	must(t, err)
+	testutil.Must(t, err)
 	seen := func() string { return fmt.Sprint(f.nobody("GET", "/by-policy/key"), f.nobody("GET", "/by-list")) }
 	if got := seen(); got != "200 200" {
 		t.Errorf("before: %s", got)
 	}
-	must(t, put(types.PublicAccessBlockConfiguration{IgnorePublicAcls: aws.Bool(true)}))
+	testutil.Must(t, put(types.PublicAccessBlockConfiguration{IgnorePublicAcls: aws.Bool(true)}))
 	if got := seen(); got != "200 403" {
 		t.Errorf("lists ignored: %s", got)
 	}
-	must(t, put(types.PublicAccessBlockConfiguration{RestrictPublicBuckets: aws.Bool(true), BlockPublicAcls: aws.Bool(true), BlockPublicPolicy: aws.Bool(true)}))
+	testutil.Must(t, put(types.PublicAccessBlockConfiguration{RestrictPublicBuckets: aws.Bool(true), BlockPublicAcls: aws.Bool(true), BlockPublicPolicy: aws.Bool(true)}))
 	if got := seen(); got != "403 200" {
 		t.Errorf("buckets restricted: %s", got)
 	}
 	got, err := ctl.GetPublicAccessBlock(ctx, &s3control.GetPublicAccessBlockInput{AccountId: account})
-	must(t, err)
+	testutil.Must(t, err)
 	if p := got.PublicAccessBlockConfiguration; !*p.RestrictPublicBuckets || !*p.BlockPublicAcls || !*p.BlockPublicPolicy || *p.IgnorePublicAcls {
 		t.Errorf("block = %+v", p)
 	}
@@ -76,7 +77,7 @@ func TestAccountPublicAccessBlock(t *testing.T) {
 
 	for range 2 {
 		_, err = ctl.DeletePublicAccessBlock(ctx, &s3control.DeletePublicAccessBlockInput{AccountId: account})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	if got := seen(); got != "200 200" {
 		t.Errorf("afterwards: %s", got)
@@ -94,8 +95,8 @@ func TestAccountPublicAccessBlock(t *testing.T) {
 	}
 	account = aws.String(testAccount)
 	_, key, err := f.iam.CreateUser(ctx, "may-look", iam.CreateUserOptions{AccountID: testAccount})
-	must(t, err)
-	must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "may-look"}, "p",
+	testutil.Must(t, err)
+	testutil.Must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "may-look"}, "p",
 		[]byte(`{"Statement":[{"Effect":"Allow","Action":"s3:GetAccountPublicAccessBlock","Resource":"*"}]}`)))
 	ctl = s3control.New(ctl.Options(), func(o *s3control.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(key.ID, key.Secret.Reveal(), "")

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // party is an account with an SDK client.
@@ -22,7 +23,7 @@ type party struct {
 func (f *fixture) party(name string) party {
 	f.t.Helper()
 	u, key, err := f.iam.CreateUser(context.Background(), name, iam.CreateUserOptions{})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	return party{f.client(func(o *s3.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(key.ID, key.Secret.Reveal(), "")
 	}), u.Account.ID, u.Account.CanonicalID}
@@ -32,7 +33,7 @@ func (f *fixture) party(name string) party {
 func (f *fixture) listed(name string, o types.ObjectOwnership) *string {
 	f.t.Helper()
 	_, err := f.client().CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: &name, ObjectOwnership: o})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	return &name
 }
 
@@ -83,23 +84,23 @@ func TestCannedACLs(t *testing.T) {
 		if canned != "log-delivery-write" {
 			key := aws.String("o/" + canned)
 			_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: key, Body: strings.NewReader("x"), ACL: types.ObjectCannedACL(canned)})
-			must(t, err)
+			testutil.Must(t, err)
 			acl, err := c.GetObjectAcl(ctx, &s3.GetObjectAclInput{Bucket: b, Key: key})
-			must(t, err)
+			testutil.Must(t, err)
 			if got := grants(acl.Grants); got != want || *acl.Owner.ID != me {
 				t.Errorf("object %s: %s", canned, got)
 			}
 		}
 		_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: types.BucketCannedACL(canned)})
-		must(t, err)
+		testutil.Must(t, err)
 		acl, err := c.GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
-		must(t, err)
+		testutil.Must(t, err)
 		if got := grants(acl.Grants); got != want {
 			t.Errorf("bucket %s: %s", canned, got)
 		}
 	}
 	_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "private"})
-	must(t, err)
+	testutil.Must(t, err)
 	for key, want := range map[string][2]int{ // status for anonymous requests and for another account
 		"private": {403, 403}, "public-read": {200, 200}, "authenticated-read": {403, 200}, "aws-exec-read": {403, 403},
 	} {
@@ -112,7 +113,7 @@ func TestCannedACLs(t *testing.T) {
 	}
 	for acl, want := range map[types.BucketCannedACL][2]int{"private": {403, 403}, "public-read": {200, 403}, "public-read-write": {200, 200}} {
 		_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: acl})
-		must(t, err)
+		testutil.Must(t, err)
 		if got := f.nobody("GET", "/canned"); got != want[0] {
 			t.Errorf("list of %s: %d", acl, got)
 		}
@@ -135,11 +136,11 @@ func TestGrants(t *testing.T) {
 	b := f.listed("grants", types.ObjectOwnershipObjectWriter)
 	id := func(p party) *string { return aws.String(`id="` + p.canonical + `"`) }
 	_, err := c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
-	must(t, err)
+	testutil.Must(t, err)
 	first, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("k"), Body: strings.NewReader("1"), GrantRead: id(alice), GrantFullControl: aws.String("id=" + me)})
-	must(t, err)
+	testutil.Must(t, err)
 	second, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("k"), Body: strings.NewReader("2"), GrantReadACP: id(bob), GrantWriteACP: id(bob)})
-	must(t, err)
+	testutil.Must(t, err)
 	version := func(p party, v *string) error {
 		out, err := p.GetObject(ctx, &s3.GetObjectInput{Bucket: b, Key: aws.String("k"), VersionId: v})
 		if err == nil {
@@ -152,7 +153,7 @@ func TestGrants(t *testing.T) {
 	wantCode(t, "old version, others", version(bob, first.VersionId), "AccessDenied")
 	wantCode(t, "current, not granted", alice.get(b, "k"), "AccessDenied")
 	acl, err := bob.GetObjectAcl(ctx, &s3.GetObjectAclInput{Bucket: b, Key: aws.String("k")})
-	must(t, err)
+	testutil.Must(t, err)
 	if got, want := grants(acl.Grants), bob.canonical+"=READ_ACP "+bob.canonical+"=WRITE_ACP"; got != want {
 		t.Errorf("list %s, want %s", got, want)
 	}
@@ -161,12 +162,12 @@ func TestGrants(t *testing.T) {
 	policy := &types.AccessControlPolicy{Owner: acl.Owner, Grants: []types.Grant{
 		{Permission: "READ", Grantee: &types.Grantee{Type: "CanonicalUser", ID: &alice.canonical}}}}
 	_, err = bob.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), AccessControlPolicy: policy})
-	must(t, err)
+	testutil.Must(t, err)
 	wantCode(t, "current, granted since", alice.get(b, "k"), "")
 	_, err = bob.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), ACL: "private"})
 	wantCode(t, "list set by who may no longer", err, "AccessDenied")
 	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), VersionId: first.VersionId, ACL: "public-read"})
-	must(t, err)
+	testutil.Must(t, err)
 	if got := f.nobody("GET", "/grants/k?versionId="+*first.VersionId); got != 200 {
 		t.Errorf("public version: %d", got)
 	}
@@ -185,7 +186,7 @@ func TestGrants(t *testing.T) {
 	wantCode(t, "list of no object", err, "NoSuchKey")
 
 	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, GrantWrite: id(alice), GrantReadACP: id(bob)})
-	must(t, err)
+	testutil.Must(t, err)
 	wantCode(t, "write, granted", alice.put(b, "alices", ""), "")
 	wantCode(t, "write, not granted", bob.put(b, "bobs", ""), "AccessDenied")
 	_, err = alice.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b})
@@ -195,7 +196,7 @@ func TestGrants(t *testing.T) {
 	_, err = alice.GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
 	wantCode(t, "read of the bucket's list, not granted", err, "AccessDenied")
 	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, AccessControlPolicy: &types.AccessControlPolicy{Owner: &types.Owner{ID: &me}, Grants: []types.Grant{}}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b})
 	wantCode(t, "the owner's root without any grant", err, "")
 }
@@ -209,7 +210,7 @@ func TestOwnership(t *testing.T) {
 	owner := func(b *string, key string) string {
 		t.Helper()
 		out, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b, Prefix: &key, FetchOwner: aws.Bool(true)})
-		must(t, err)
+		testutil.Must(t, err)
 		return *out.Contents[0].Owner.ID
 	}
 	set := func(b *string, o types.ObjectOwnership) error {
@@ -233,10 +234,10 @@ func TestOwnership(t *testing.T) {
 
 	b := f.listed("owned", types.ObjectOwnershipBucketOwnerPreferred)
 	_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "public-read-write"})
-	must(t, err)
-	must(t, alice.put(b, "hers", ""))
-	must(t, alice.put(b, "given", "bucket-owner-full-control"))
-	must(t, mine.put(b, "mine", ""))
+	testutil.Must(t, err)
+	testutil.Must(t, alice.put(b, "hers", ""))
+	testutil.Must(t, alice.put(b, "given", "bucket-owner-full-control"))
+	testutil.Must(t, mine.put(b, "mine", ""))
 	for key, want := range map[string]string{"hers": alice.canonical, "given": me, "mine": me} {
 		if got := owner(b, key); got != want {
 			t.Errorf("preferred: %s is %s's", key, got)
@@ -245,14 +246,14 @@ func TestOwnership(t *testing.T) {
 	wantCode(t, "the bucket owner reads what is not its own", mine.get(b, "hers"), "AccessDenied")
 	wantCode(t, "the writer reads what is the bucket's", alice.get(b, "given"), "AccessDenied")
 	wantCode(t, "enforced with a public list", set(b, "BucketOwnerEnforced"), "InvalidBucketAclWithObjectOwnership")
-	must(t, set(b, "ObjectWriter"))
-	must(t, alice.put(b, "shared", "bucket-owner-full-control"))
+	testutil.Must(t, set(b, "ObjectWriter"))
+	testutil.Must(t, alice.put(b, "shared", "bucket-owner-full-control"))
 	if got := owner(b, "shared"); got != alice.canonical {
 		t.Errorf("writer: shared is %s's", got)
 	}
 	wantCode(t, "the bucket owner reads what it was given", mine.get(b, "shared"), "")
 	_, err = c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{Bucket: b, Tagging: &types.Tagging{TagSet: []types.Tag{{Key: aws.String("a"), Value: aws.String("b")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: b, Key: aws.String("hers"), Tagging: &types.Tagging{TagSet: []types.Tag{}}})
 	wantCode(t, "the bucket owner tags what is not its own", err, "")
 
@@ -268,8 +269,8 @@ func TestOwnership(t *testing.T) {
 	wantCode(t, "denied by the bucket to the owner of the object", alice.get(b, "shared"), "AccessDenied")
 
 	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "private"})
-	must(t, err)
-	must(t, set(b, "BucketOwnerEnforced"))
+	testutil.Must(t, err)
+	testutil.Must(t, set(b, "BucketOwnerEnforced"))
 	wantCode(t, "everything is the bucket owner's now", mine.get(b, "hers"), "")
 	wantCode(t, "and nobody else's", alice.get(b, "hers"), "") // allowed by the policy
 	if got := owner(b, "hers"); got != me {
@@ -282,7 +283,7 @@ func TestOwnership(t *testing.T) {
 	wantCode(t, "object list where lists are off", err, "AccessControlListNotSupported")
 	for range 2 {
 		_, err = c.DeleteBucketOwnershipControls(ctx, &s3.DeleteBucketOwnershipControlsInput{Bucket: b})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err = read(b)
 	wantCode(t, "ownership that was deleted", err, "OwnershipControlsNotFoundError")
@@ -302,25 +303,25 @@ func TestACLOfCopiesAndUploads(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	b := f.listed("made", types.ObjectOwnershipObjectWriter)
-	must(t, party{Client: c}.put(b, "src", "public-read"))
+	testutil.Must(t, party{Client: c}.put(b, "src", "public-read"))
 	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("copy"), CopySource: aws.String("made/src")})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("public-copy"), CopySource: aws.String("made/src"), ACL: "public-read"})
-	must(t, err)
+	testutil.Must(t, err)
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("parts"), ACL: "public-read"})
-	must(t, err)
+	testutil.Must(t, err)
 	part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("parts"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("parts"), UploadId: up.UploadId,
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	for key, want := range map[string]int{"src": 200, "copy": 403, "public-copy": 200, "parts": 200} {
 		if got := f.nobody("GET", "/made/"+key); got != want {
 			t.Errorf("%s: %d, want %d", key, got, want)
 		}
 	}
 	// Overwriting an object or copying it to itself also replaces the ACL.
-	must(t, party{Client: c}.put(b, "src", ""))
+	testutil.Must(t, party{Client: c}.put(b, "src", ""))
 	if got := f.nobody("GET", "/made/src"); got != 403 {
 		t.Errorf("overwritten: %d", got)
 	}
@@ -331,14 +332,14 @@ func TestPublicAccessBlockOfACLs(t *testing.T) {
 	ctx, c, alice := context.Background(), f.client(), f.party("alice")
 	mine := party{Client: c}
 	b := f.listed("blocked", types.ObjectOwnershipObjectWriter)
-	must(t, mine.put(b, "public", "public-read"))
-	must(t, mine.put(b, "signed", "authenticated-read"))
+	testutil.Must(t, mine.put(b, "public", "public-read"))
+	testutil.Must(t, mine.put(b, "signed", "authenticated-read"))
 	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("hers"), Body: strings.NewReader("x"), GrantRead: aws.String("id=" + alice.canonical)})
-	must(t, err)
+	testutil.Must(t, err)
 	block := func(p types.PublicAccessBlockConfiguration) {
 		t.Helper()
 		_, err := c.PutPublicAccessBlock(ctx, &s3.PutPublicAccessBlockInput{Bucket: b, PublicAccessBlockConfiguration: &p})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	block(types.PublicAccessBlockConfiguration{BlockPublicAcls: aws.Bool(true)})
 	wantCode(t, "public object", mine.put(b, "new", "public-read"), "AccessDenied")

@@ -8,6 +8,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestSDKNamedConfigurations(t *testing.T) {
@@ -22,9 +24,9 @@ func TestSDKNamedConfigurations(t *testing.T) {
 		Id: id, Filter: &types.AnalyticsFilterMemberPrefix{Value: "p"}, StorageClassAnalysis: &types.StorageClassAnalysis{DataExport: &types.StorageClassAnalysisDataExport{
 			OutputSchemaVersion: types.StorageClassAnalysisSchemaVersionV1, Destination: &types.AnalyticsExportDestination{S3BucketDestination: &types.AnalyticsS3BucketDestination{
 				Bucket: aws.String("arn:aws:s3:::dest"), Format: types.AnalyticsS3ExportFileFormatCsv, Prefix: aws.String("x")}}}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	a, err := c.GetBucketAnalyticsConfiguration(ctx, &s3.GetBucketAnalyticsConfigurationInput{Bucket: b, Id: id})
-	must(t, err)
+	testutil.Must(t, err)
 	if p, ok := a.AnalyticsConfiguration.Filter.(*types.AnalyticsFilterMemberPrefix); !ok || p.Value != "p" ||
 		aws.ToString(a.AnalyticsConfiguration.StorageClassAnalysis.DataExport.Destination.S3BucketDestination.Prefix) != "x" {
 		t.Errorf("%+v", a.AnalyticsConfiguration)
@@ -34,7 +36,7 @@ func TestSDKNamedConfigurations(t *testing.T) {
 		t.Errorf("%+v %v", l, err)
 	}
 	_, err = c.DeleteBucketAnalyticsConfiguration(ctx, &s3.DeleteBucketAnalyticsConfigurationInput{Bucket: b, Id: id})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.DeleteBucketAnalyticsConfiguration(ctx, &s3.DeleteBucketAnalyticsConfigurationInput{Bucket: b, Id: id})
 	if errorCode(err) != "NoSuchConfiguration" {
 		t.Errorf("%v", err)
@@ -45,7 +47,7 @@ func TestSDKNamedConfigurations(t *testing.T) {
 		Destination: &types.InventoryDestination{S3BucketDestination: &types.InventoryS3BucketDestination{Bucket: aws.String("arn:aws:s3:::dest"), Format: types.InventoryFormatCsv,
 			Encryption: &types.InventoryEncryption{SSES3: &types.SSES3{}}}}}
 	_, err = c.PutBucketInventoryConfiguration(ctx, &s3.PutBucketInventoryConfigurationInput{Bucket: b, Id: id, InventoryConfiguration: inventory})
-	must(t, err)
+	testutil.Must(t, err)
 	i, err := c.GetBucketInventoryConfiguration(ctx, &s3.GetBucketInventoryConfigurationInput{Bucket: b, Id: id})
 	if err != nil || len(i.InventoryConfiguration.OptionalFields) != 2 || i.InventoryConfiguration.Destination.S3BucketDestination.Encryption.SSES3 == nil {
 		t.Errorf("%+v %v", i, err)
@@ -54,16 +56,16 @@ func TestSDKNamedConfigurations(t *testing.T) {
 		t.Errorf("%+v %v", li, err)
 	}
 	_, err = c.DeleteBucketInventoryConfiguration(ctx, &s3.DeleteBucketInventoryConfigurationInput{Bucket: b, Id: id})
-	must(t, err)
+	testutil.Must(t, err)
 
 	for n := range 101 {
 		id := aws.String(fmt.Sprintf("m%03d", n))
 		_, err = c.PutBucketMetricsConfiguration(ctx, &s3.PutBucketMetricsConfigurationInput{Bucket: b, Id: id,
 			MetricsConfiguration: &types.MetricsConfiguration{Id: id, Filter: &types.MetricsFilterMemberAnd{Value: types.MetricsAndOperator{Prefix: aws.String("p"), Tags: []types.Tag{tag}}}}})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	m, err := c.ListBucketMetricsConfigurations(ctx, &s3.ListBucketMetricsConfigurationsInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(m.MetricsConfigurationList) != 100 || !aws.ToBool(m.IsTruncated) {
 		t.Errorf("%d %+v", len(m.MetricsConfigurationList), m)
 	}
@@ -75,7 +77,7 @@ func TestSDKNamedConfigurations(t *testing.T) {
 	_, err = c.PutBucketIntelligentTieringConfiguration(ctx, &s3.PutBucketIntelligentTieringConfigurationInput{Bucket: b, Id: id,
 		IntelligentTieringConfiguration: &types.IntelligentTieringConfiguration{Id: id, Status: types.IntelligentTieringStatusEnabled,
 			Tierings: []types.Tiering{{AccessTier: types.IntelligentTieringAccessTierArchiveAccess, Days: aws.Int32(90)}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	if it, err := c.GetBucketIntelligentTieringConfiguration(ctx, &s3.GetBucketIntelligentTieringConfigurationInput{Bucket: b, Id: id}); err != nil ||
 		len(it.IntelligentTieringConfiguration.Tierings) != 1 {
 		t.Errorf("%+v %v", it, err)
@@ -87,7 +89,7 @@ func TestSDKNamedConfigurations(t *testing.T) {
 
 	// Deleting a bucket also deletes its configurations.
 	_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	f.bucket("conf")
 	if m, err = c.ListBucketMetricsConfigurations(ctx, &s3.ListBucketMetricsConfigurationsInput{Bucket: b}); err != nil || len(m.MetricsConfigurationList) != 0 {
 		t.Errorf("%+v %v", m, err)
@@ -112,7 +114,7 @@ func TestSDKPaymentAndAcceleration(t *testing.T) {
 		t.Errorf("%d %s", a.status, a.body)
 	}
 	_, err := c.PutBucketRequestPayment(ctx, &s3.PutBucketRequestPaymentInput{Bucket: b, RequestPaymentConfiguration: &types.RequestPaymentConfiguration{Payer: types.PayerRequester}})
-	must(t, err)
+	testutil.Must(t, err)
 	if p, err := c.GetBucketRequestPayment(ctx, &s3.GetBucketRequestPaymentInput{Bucket: b}); err != nil || p.Payer != types.PayerRequester {
 		t.Errorf("%+v %v", p, err)
 	}
@@ -134,7 +136,7 @@ func TestSDKPaymentAndAcceleration(t *testing.T) {
 		t.Errorf("%+v %v", a, err)
 	}
 	_, err = c.PutBucketAccelerateConfiguration(ctx, &s3.PutBucketAccelerateConfigurationInput{Bucket: b, AccelerateConfiguration: &types.AccelerateConfiguration{Status: "Suspended"}})
-	must(t, err)
+	testutil.Must(t, err)
 	if a, err := c.GetBucketAccelerateConfiguration(ctx, &s3.GetBucketAccelerateConfigurationInput{Bucket: b}); err != nil || a.Status != "Suspended" {
 		t.Errorf("%+v %v", a, err)
 	}
@@ -225,9 +227,9 @@ func TestTooManyConfigurations(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for i := range 1000 {
-				must(t, put(aws.String(fmt.Sprint("id-", i))))
+				testutil.Must(t, put(aws.String(fmt.Sprint("id-", i))))
 			}
-			must(t, put(aws.String("id-7"))) // replaces an existing one
+			testutil.Must(t, put(aws.String("id-7"))) // replaces an existing one
 			wantAPI(t, put(aws.String("one-more")), "TooManyConfigurations")
 		})
 	}

@@ -17,6 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3control"
 	"github.com/aws/aws-sdk-go-v2/service/s3control/types"
 	"github.com/aws/smithy-go"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // control returns a client of S3 Control. The client sends requests to the host name with the account ID as a prefix.
@@ -40,7 +42,7 @@ func TestTagsThroughControl(t *testing.T) {
 	ctx := context.Background()
 	_, err := f.client().CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("bkt.with-dots"), CreateBucketConfiguration: &s3types.CreateBucketConfiguration{
 		Tags: []s3types.Tag{{Key: aws.String("made"), Value: aws.String("with")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	arn := aws.String("arn:aws:s3:::bkt.with-dots")
 	account := aws.String(testAccount)
 	// With a host name of the server, the account ID could be mistaken for the name of a bucket. The other host name is not
@@ -50,7 +52,7 @@ func TestTagsThroughControl(t *testing.T) {
 		list := func() (all []string) {
 			t.Helper()
 			out, err := c.ListTagsForResource(ctx, &s3control.ListTagsForResourceInput{AccountId: account, ResourceArn: arn})
-			must(t, err)
+			testutil.Must(t, err)
 			for _, tag := range out.Tags {
 				all = append(all, *tag.Key+"="+*tag.Value)
 			}
@@ -69,8 +71,8 @@ func TestTagsThroughControl(t *testing.T) {
 		if got := list(); !slices.Equal(got, []string{"made=with"}) {
 			t.Errorf("tags = %v", got)
 		}
-		must(t, tag("a=1", "b=zwei wörter", "made=anew"))
-		must(t, tag("a=2"))
+		testutil.Must(t, tag("a=1", "b=zwei wörter", "made=anew"))
+		testutil.Must(t, tag("a=2"))
 		if got := list(); !slices.Equal(got, []string{"a=2", "b=zwei wörter", "made=anew"}) {
 			t.Errorf("tags = %v", got)
 		}
@@ -88,11 +90,11 @@ func TestTagsThroughControl(t *testing.T) {
 			t.Errorf("refused tags were added: %v", got)
 		}
 		_, err = c.UntagResource(ctx, &s3control.UntagResourceInput{AccountId: account, ResourceArn: arn, TagKeys: []string{"a", "b", "none", "made"}})
-		must(t, err)
+		testutil.Must(t, err)
 		if got := list(); len(got) != 0 {
 			t.Errorf("tags = %v", got)
 		}
-		must(t, tag("made=with"))
+		testutil.Must(t, tag("made=with"))
 		for name, want := range map[string]string{"arn:aws:s3:::none-such": "NoSuchBucket", "arn:aws:s3:us-east-1:1:x": "InvalidRequest", "arn:aws:s3:::bkt/key": "InvalidRequest"} {
 			_, err := c.ListTagsForResource(ctx, &s3control.ListTagsForResourceInput{AccountId: account, ResourceArn: &name})
 			wantAPI(t, err, want)
@@ -115,7 +117,7 @@ func TestTagsThroughControl(t *testing.T) {
 	// A bucket can have the same name as the first part of the path.
 	f.bucket("v20180820")
 	_, err = f.client().PutObject(ctx, &s3.PutObjectInput{Bucket: aws.String("v20180820"), Key: aws.String("tags/arn:aws:s3:::bkt"), Body: strings.NewReader("x")})
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func wantAPI(t *testing.T, err error, code string) {

@@ -11,6 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestSDKLifecycle(t *testing.T) {
@@ -41,12 +43,12 @@ func TestSDKLifecycle(t *testing.T) {
 	}
 	put, err := c.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: b,
 		LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: rules}})
-	must(t, err)
+	testutil.Must(t, err)
 	if put.TransitionDefaultMinimumObjectSize != "all_storage_classes_128K" {
 		t.Errorf("%+v", put)
 	}
 	got, err := c.GetBucketLifecycleConfiguration(ctx, &s3.GetBucketLifecycleConfigurationInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if got.TransitionDefaultMinimumObjectSize != "all_storage_classes_128K" || len(got.Rules) != 4 || len(aws.ToString(got.Rules[3].ID)) < 16 {
 		t.Fatalf("%+v", got)
 	}
@@ -59,7 +61,7 @@ func TestSDKLifecycle(t *testing.T) {
 
 	// Responses for an object contain its expiration.
 	made, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("old/x"), Body: strings.NewReader("x")})
-	must(t, err)
+	testutil.Must(t, err)
 	want := fmt.Sprintf(`expiry-date="%s", rule-id="old%%20form"`, time.Now().UTC().AddDate(0, 0, 8).Truncate(24*time.Hour).Format("Mon, 02 Jan 2006 15:04:05 GMT"))
 	if aws.ToString(made.Expiration) != want {
 		t.Errorf("%s, want %s", aws.ToString(made.Expiration), want)
@@ -78,7 +80,7 @@ func TestSDKLifecycle(t *testing.T) {
 		t.Errorf("%+v %v", p, err)
 	}
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("mp/1")})
-	must(t, err)
+	testutil.Must(t, err)
 	if up.AbortDate == nil || aws.ToString(up.AbortRuleId) != aws.ToString(rules[3].ID) {
 		t.Errorf("%+v", up)
 	}
@@ -86,7 +88,7 @@ func TestSDKLifecycle(t *testing.T) {
 		t.Errorf("%+v %v", l, err)
 	}
 	_, err = c.DeleteBucketLifecycle(ctx, &s3.DeleteBucketLifecycleInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("old/x")}); err != nil || h.Expiration != nil {
 		t.Errorf("%+v %v", h, err)
 	}
@@ -142,9 +144,9 @@ func TestStorageClassesAndRestore(t *testing.T) {
 	b := aws.String(f.bucket("cold"))
 	for _, class := range []types.StorageClass{"STANDARD", "REDUCED_REDUNDANCY", "STANDARD_IA", "ONEZONE_IA", "INTELLIGENT_TIERING", "GLACIER", "DEEP_ARCHIVE", "GLACIER_IR"} {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String(string(class)), Body: strings.NewReader("x"), StorageClass: class})
-		must(t, err)
+		testutil.Must(t, err)
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String(string(class))})
-		must(t, err)
+		testutil.Must(t, err)
 		if shown := h.StorageClass; shown != class && (class != "STANDARD" || shown != "") {
 			t.Errorf("%s: head shows %s", class, shown)
 		}
@@ -157,7 +159,7 @@ func TestStorageClassesAndRestore(t *testing.T) {
 		}
 	}
 	l, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	for _, o := range l.Contents {
 		if string(o.StorageClass) != *o.Key {
 			t.Errorf("%s: listed as %s", *o.Key, o.StorageClass)
@@ -205,7 +207,7 @@ func TestStorageClassesAndRestore(t *testing.T) {
 	}
 	requested := []types.OptionalObjectAttributes{types.OptionalObjectAttributesRestoreStatus}
 	l, err = c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b, Prefix: aws.String("GLACIER"), OptionalObjectAttributes: requested})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(l.Contents) != 2 || l.Contents[0].RestoreStatus == nil || l.Contents[0].RestoreStatus.RestoreExpiryDate == nil || l.Contents[1].RestoreStatus != nil {
 		t.Errorf("%+v", l.Contents)
 	}
@@ -214,7 +216,7 @@ func TestStorageClassesAndRestore(t *testing.T) {
 		t.Errorf("%+v %v", v, err)
 	}
 	g, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: b, Key: aws.String("GLACIER")})
-	must(t, err)
+	testutil.Must(t, err)
 	g.Body.Close()
 	if g.StorageClass != "GLACIER" || !strings.HasPrefix(aws.ToString(g.Restore), `ongoing-request="false", expiry-date="`) {
 		t.Errorf("%+v", g)

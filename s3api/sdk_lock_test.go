@@ -10,6 +10,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestSDKObjectLock(t *testing.T) {
@@ -18,21 +20,21 @@ func TestSDKObjectLock(t *testing.T) {
 	ctx := context.Background()
 	b := "locked"
 	_, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)})
-	must(t, err)
+	testutil.Must(t, err)
 	if v, err := c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b}); err != nil || v.Status != types.BucketVersioningStatusEnabled {
 		t.Errorf("%+v %v", v, err)
 	}
 	conf, err := c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b})
-	must(t, err)
+	testutil.Must(t, err)
 	if conf.ObjectLockConfiguration.ObjectLockEnabled != types.ObjectLockEnabledEnabled || conf.ObjectLockConfiguration.Rule != nil {
 		t.Errorf("%+v", conf.ObjectLockConfiguration)
 	}
 	_, err = c.PutObjectLockConfiguration(ctx, &s3.PutObjectLockConfigurationInput{Bucket: &b, ObjectLockConfiguration: &types.ObjectLockConfiguration{
 		ObjectLockEnabled: types.ObjectLockEnabledEnabled,
 		Rule:              &types.ObjectLockRule{DefaultRetention: &types.DefaultRetention{Mode: types.ObjectLockRetentionModeGovernance, Days: aws.Int32(1)}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	conf, err = c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b})
-	must(t, err)
+	testutil.Must(t, err)
 	if r := conf.ObjectLockConfiguration.Rule; r == nil || r.DefaultRetention.Mode != types.ObjectLockRetentionModeGovernance || aws.ToInt32(r.DefaultRetention.Days) != 1 {
 		t.Errorf("%+v", r)
 	}
@@ -40,26 +42,26 @@ func TestSDKObjectLock(t *testing.T) {
 	until := time.Now().Add(48 * time.Hour).UTC().Truncate(time.Second)
 	put, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: strings.NewReader("x"),
 		ObjectLockMode: types.ObjectLockModeCompliance, ObjectLockRetainUntilDate: &until, ObjectLockLegalHoldStatus: types.ObjectLockLegalHoldStatusOn})
-	must(t, err)
+	testutil.Must(t, err)
 	head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("k")})
-	must(t, err)
+	testutil.Must(t, err)
 	if head.ObjectLockMode != types.ObjectLockModeCompliance || !aws.ToTime(head.ObjectLockRetainUntilDate).Equal(until) ||
 		head.ObjectLockLegalHoldStatus != types.ObjectLockLegalHoldStatusOn {
 		t.Errorf("%+v", head)
 	}
 	// Puts, copies and uploads without a retention get the default one.
 	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/k")})
-	must(t, err)
+	testutil.Must(t, err)
 	u, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("mp"), ObjectLockLegalHoldStatus: types.ObjectLockLegalHoldStatusOn})
-	must(t, err)
+	testutil.Must(t, err)
 	part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: aws.String("mp"), UploadId: u.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("p")})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: aws.String("mp"), UploadId: u.UploadId,
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{ETag: part.ETag, PartNumber: aws.Int32(1), ChecksumCRC32: part.ChecksumCRC32}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	for _, key := range []string{"copy", "mp"} {
 		r, err := c.GetObjectRetention(ctx, &s3.GetObjectRetentionInput{Bucket: &b, Key: &key})
-		must(t, err)
+		testutil.Must(t, err)
 		if d := time.Until(aws.ToTime(r.Retention.RetainUntilDate)); r.Retention.Mode != types.ObjectLockRetentionModeGovernance || d > 24*time.Hour || d < 23*time.Hour {
 			t.Errorf("%s: %+v", key, r.Retention)
 		}
@@ -76,10 +78,10 @@ func TestSDKObjectLock(t *testing.T) {
 		t.Errorf("delete of a locked version: %v", err)
 	}
 	copied, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("copy")})
-	must(t, err)
+	testutil.Must(t, err)
 	list := &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("k"), VersionId: put.VersionId}, {Key: aws.String("copy"), VersionId: copied.VersionId}}}
 	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: list})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(res.Errors) != 2 || aws.ToString(res.Errors[0].Code) != "AccessDenied" || len(res.Deleted) != 0 {
 		t.Errorf("%+v", res)
 	}
@@ -90,14 +92,14 @@ func TestSDKObjectLock(t *testing.T) {
 	longer := until.Add(time.Hour)
 	_, err = c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: aws.String("k"),
 		Retention: &types.ObjectLockRetention{Mode: types.ObjectLockRetentionModeCompliance, RetainUntilDate: &longer}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: aws.String("k"), BypassGovernanceRetention: aws.Bool(true),
 		Retention: &types.ObjectLockRetention{Mode: types.ObjectLockRetentionModeCompliance, RetainUntilDate: &until}})
 	if errorCode(err) != "AccessDenied" {
 		t.Errorf("shorter: %v", err)
 	}
 	_, err = c.PutObjectLegalHold(ctx, &s3.PutObjectLegalHoldInput{Bucket: &b, Key: aws.String("k"), LegalHold: &types.ObjectLockLegalHold{Status: types.ObjectLockLegalHoldStatusOff}})
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func TestLockErrors(t *testing.T) {

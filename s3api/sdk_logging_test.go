@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -23,13 +24,13 @@ func (f *fixture) logsOf(bucket, prefix string, minimum int) (keys, lines []stri
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(20 * time.Millisecond) {
 		keys, lines = nil, nil
 		l, err := c.ListObjectsV2(context.Background(), &s3.ListObjectsV2Input{Bucket: &bucket, Prefix: &prefix})
-		must(f.t, err)
+		testutil.Must(f.t, err)
 		for _, o := range l.Contents {
 			g, err := c.GetObject(context.Background(), &s3.GetObjectInput{Bucket: &bucket, Key: o.Key})
-			must(f.t, err)
+			testutil.Must(f.t, err)
 			data, err := io.ReadAll(g.Body)
-			must(f.t, err)
-			must(f.t, g.Body.Close())
+			testutil.Must(f.t, err)
+			testutil.Must(f.t, g.Body.Close())
 			keys = append(keys, *o.Key)
 			lines = append(lines, strings.Split(strings.TrimSuffix(string(data), "\n"), "\n")...)
 		}
@@ -57,9 +58,9 @@ func TestSDKBucketLogging(t *testing.T) {
 			LoggingEnabled: &types.LoggingEnabled{TargetBucket: dst, TargetPrefix: aws.String("log/"), TargetObjectKeyFormat: format}}})
 		return err
 	}
-	must(t, enable(nil))
+	testutil.Must(t, enable(nil))
 	l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src})
-	must(t, err)
+	testutil.Must(t, err)
 	if e := l.LoggingEnabled; e == nil || aws.ToString(e.TargetBucket) != "dst" || aws.ToString(e.TargetPrefix) != "log/" || e.TargetObjectKeyFormat != nil {
 		t.Errorf("%+v", e)
 	}
@@ -107,12 +108,12 @@ func TestSDKBucketLogging(t *testing.T) {
 		}
 	}
 
-	must(t, enable(&types.TargetObjectKeyFormat{PartitionedPrefix: &types.PartitionedPrefix{PartitionDateSource: types.PartitionDateSourceEventTime}}))
+	testutil.Must(t, enable(&types.TargetObjectKeyFormat{PartitionedPrefix: &types.PartitionedPrefix{PartitionDateSource: types.PartitionDateSourceEventTime}}))
 	f.do("PUT", "/src/k", "x")
 	day := time.Now().UTC()
 	f.logsOf("dst", "log/"+testAccount+"/us-east-1/src/"+day.Format("2006/01/02")+"/"+day.Format("2006-01-02"), 1)
 	_, err = c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: src, BucketLoggingStatus: &types.BucketLoggingStatus{}})
-	must(t, err)
+	testutil.Must(t, err)
 	if l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src}); err != nil || l.LoggingEnabled != nil {
 		t.Errorf("%+v %v", l, err)
 	}
@@ -127,7 +128,7 @@ func TestBucketLoggingErrors(t *testing.T) {
 	}
 	other, _ := f.stranger("logger")
 	_, err := other.CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: aws.String("theirs")})
-	must(t, err)
+	testutil.Must(t, err)
 	status := func(s string) string {
 		return "<BucketLoggingStatus><LoggingEnabled>" + s + "</LoggingEnabled></BucketLoggingStatus>"
 	}
@@ -167,12 +168,12 @@ func TestSDKBucketLoggingBatchDelete(t *testing.T) {
 	f.do("PUT", "/src/a%20b", "x")
 	_, err := c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: aws.String("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
 		LoggingEnabled: &types.LoggingEnabled{TargetBucket: aws.String("dst"), TargetPrefix: aws.String("")}}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: aws.String("src"), Delete: &types.Delete{Objects: []types.ObjectIdentifier{
 		{Key: aws.String("a b")}, {Key: aws.String("kept")}, {Key: aws.String("never"), VersionId: aws.String("null")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.DeleteBucketPolicy(ctx, &s3.DeleteBucketPolicyInput{Bucket: aws.String("src")})
-	must(t, err)
+	testutil.Must(t, err)
 	_, lines := f.logsOf("dst", "", 6)
 	for _, want := range []string{
 		` REST\.PUT\.LOGGING_STATUS - "PUT /src\?logging=? HTTP/1\.1" 200 - `,
@@ -199,12 +200,12 @@ func TestBucketLoggingOfCopies(t *testing.T) {
 	f.do("PUT", "/src/a%20b", "hello")
 	_, err := f.client().PutBucketLogging(context.Background(), &s3.PutBucketLoggingInput{Bucket: aws.String("src"), BucketLoggingStatus: &types.BucketLoggingStatus{
 		LoggingEnabled: &types.LoggingEnabled{TargetBucket: aws.String("dst"), TargetPrefix: aws.String("")}}})
-	must(t, err)
+	testutil.Must(t, err)
 	f.do("PUT", "/src/refused", "", "x-amz-copy-source: /other/none")
 	f.do("PUT", "/other/copy", "", "x-amz-copy-source: /src/a%20b")
 	f.do("PUT", "/src/copy", "", "x-amz-copy-source: /src/a%20b?versionId=null")
 	up, err := f.client().CreateMultipartUpload(context.Background(), &s3.CreateMultipartUploadInput{Bucket: aws.String("other"), Key: aws.String("parts")})
-	must(t, err)
+	testutil.Must(t, err)
 	f.do("PUT", "/other/parts?partNumber=1&uploadId="+*up.UploadId, "", "x-amz-copy-source: /src/a%20b")
 	_, lines := f.logsOf("dst", "", 6)
 	for _, want := range []string{

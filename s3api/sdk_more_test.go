@@ -13,6 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestSDKBuckets(t *testing.T) {
@@ -24,24 +26,24 @@ func TestSDKBuckets(t *testing.T) {
 	}
 	_, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("frankfurt"), CreateBucketConfiguration: &types.CreateBucketConfiguration{
 		LocationConstraint: "eu-central-1", Tags: []types.Tag{{Key: aws.String("team"), Value: aws.String("a")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	tags, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("frankfurt")})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(tags.TagSet) != 1 || *tags.TagSet[0].Key != "team" {
 		t.Errorf("tags: %+v", tags.TagSet)
 	}
 	loc, err := c.GetBucketLocation(ctx, &s3.GetBucketLocationInput{Bucket: aws.String("frankfurt")})
-	must(t, err)
+	testutil.Must(t, err)
 	if loc.LocationConstraint != "eu-central-1" {
 		t.Errorf("location %q", loc.LocationConstraint)
 	}
 	loc, err = c.GetBucketLocation(ctx, &s3.GetBucketLocationInput{Bucket: aws.String("bucket-1")})
-	must(t, err)
+	testutil.Must(t, err)
 	if loc.LocationConstraint != "" {
 		t.Errorf("location of the default region %q, want none", loc.LocationConstraint)
 	}
 	head, err := c.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: aws.String("frankfurt")})
-	must(t, err)
+	testutil.Must(t, err)
 	if aws.ToString(head.BucketRegion) != "eu-central-1" {
 		t.Errorf("region %q", aws.ToString(head.BucketRegion))
 	}
@@ -53,7 +55,7 @@ func TestSDKBuckets(t *testing.T) {
 	p := s3.NewListBucketsPaginator(c, &s3.ListBucketsInput{MaxBuckets: aws.Int32(2), Prefix: aws.String("bucket-")})
 	for p.HasMorePages() {
 		page, err := p.NextPage(ctx)
-		must(t, err)
+		testutil.Must(t, err)
 		for _, b := range page.Buckets {
 			names = append(names, *b.Name)
 			if b.CreationDate == nil || aws.ToString(b.BucketRegion) != "us-east-1" {
@@ -65,7 +67,7 @@ func TestSDKBuckets(t *testing.T) {
 		t.Errorf("buckets: %v", names)
 	}
 	page, err := c.ListBuckets(ctx, &s3.ListBucketsInput{BucketRegion: aws.String("eu-central-1")})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(page.Buckets) != 1 || page.Owner == nil {
 		t.Errorf("by region: %+v", page)
 	}
@@ -74,12 +76,12 @@ func TestSDKBuckets(t *testing.T) {
 		t.Errorf("by what is no region: %d %s", a.status, a.body)
 	}
 	_, err = c.DeleteBucketTagging(ctx, &s3.DeleteBucketTaggingInput{Bucket: aws.String("frankfurt")})
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err = c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("frankfurt")}); errorCode(err) != "NoSuchTagSet" {
 		t.Errorf("tags after delete: %v", err)
 	}
 	_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: aws.String("frankfurt")})
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func TestSDKMultipart(t *testing.T) {
@@ -92,7 +94,7 @@ func TestSDKMultipart(t *testing.T) {
 			up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &bucket, Key: key,
 				ChecksumAlgorithm: types.ChecksumAlgorithmCrc32c, ChecksumType: typ, ContentType: aws.String("x/y"),
 				Metadata: map[string]string{"a": "b"}, Tagging: aws.String("k=v%20w")})
-			must(t, err)
+			testutil.Must(t, err)
 			if up.ChecksumAlgorithm != types.ChecksumAlgorithmCrc32c || up.ChecksumType != typ {
 				t.Errorf("created with %v %v", up.ChecksumAlgorithm, up.ChecksumType)
 			}
@@ -106,46 +108,46 @@ func TestSDKMultipart(t *testing.T) {
 				whole = append(whole, data...)
 				part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: &n,
 					Body: bytes.NewReader(data), ChecksumAlgorithm: types.ChecksumAlgorithmCrc32c})
-				must(t, err)
+				testutil.Must(t, err)
 				if part.ChecksumCRC32C == nil {
 					t.Error("the part's checksum was not echoed")
 				}
 				done = append(done, types.CompletedPart{PartNumber: &n, ETag: part.ETag, ChecksumCRC32C: part.ChecksumCRC32C})
 			}
 			parts, err := c.ListParts(ctx, &s3.ListPartsInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, MaxParts: aws.Int32(1)})
-			must(t, err)
+			testutil.Must(t, err)
 			if len(parts.Parts) != 1 || !aws.ToBool(parts.IsTruncated) || aws.ToString(parts.NextPartNumberMarker) != "1" ||
 				aws.ToInt64(parts.Parts[0].Size) != 5<<20 || parts.ChecksumAlgorithm != types.ChecksumAlgorithmCrc32c {
 				t.Errorf("ListParts: %+v", parts)
 			}
 			ups, err := c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &bucket, Prefix: aws.String("big/")})
-			must(t, err)
+			testutil.Must(t, err)
 			if len(ups.Uploads) != 1 || *ups.Uploads[0].UploadId != *up.UploadId {
 				t.Errorf("ListMultipartUploads: %+v", ups.Uploads)
 			}
 			res, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId,
 				MultipartUpload: &types.CompletedMultipartUpload{Parts: done}, MpuObjectSize: aws.Int64(int64(len(whole))), ChecksumType: typ})
-			must(t, err)
+			testutil.Must(t, err)
 			if !strings.HasSuffix(aws.ToString(res.ETag), `-2"`) || res.ChecksumType != typ || !strings.HasSuffix(*res.Location, "/multi/big%2Fobject%2B1") {
 				t.Errorf("completed: %+v", res)
 			}
 			get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: key})
-			must(t, err)
+			testutil.Must(t, err)
 			got, err := io.ReadAll(get.Body) // the SDK also verifies the checksum of the whole object
-			must(t, err)
+			testutil.Must(t, err)
 			if !bytes.Equal(got, whole) || get.Metadata["a"] != "b" || aws.ToInt32(get.TagCount) != 1 || aws.ToString(get.ContentType) != "x/y" {
 				t.Errorf("got %d bytes, %+v", len(got), get)
 			}
 			second, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: key, PartNumber: aws.Int32(2)})
-			must(t, err)
+			testutil.Must(t, err)
 			got, err = io.ReadAll(second.Body)
-			must(t, err)
+			testutil.Must(t, err)
 			if !bytes.Equal(got, whole[5<<20:]) || aws.ToInt32(second.PartsCount) != 2 {
 				t.Errorf("part 2: %d bytes, %d parts", len(got), aws.ToInt32(second.PartsCount))
 			}
 			attr, err := c.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: &bucket, Key: key, ObjectAttributes: []types.ObjectAttributes{
 				"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"}})
-			must(t, err)
+			testutil.Must(t, err)
 			if aws.ToInt64(attr.ObjectSize) != int64(len(whole)) || attr.ObjectParts == nil || aws.ToInt32(attr.ObjectParts.TotalPartsCount) != 2 ||
 				attr.Checksum == nil || attr.Checksum.ChecksumType != typ {
 				t.Errorf("attributes: %+v", attr)
@@ -156,10 +158,10 @@ func TestSDKMultipart(t *testing.T) {
 		})
 	}
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &bucket, Key: key})
-	must(t, err)
+	testutil.Must(t, err)
 	copied, err := c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1),
 		CopySource: aws.String("multi/big/object%2B1"), CopySourceRange: aws.String("bytes=0-99")})
-	must(t, err)
+	testutil.Must(t, err)
 	if copied.CopyPartResult == nil || aws.ToString(copied.CopyPartResult.ETag) == "" {
 		t.Errorf("part copy: %+v", copied)
 	}
@@ -169,7 +171,7 @@ func TestSDKMultipart(t *testing.T) {
 		t.Errorf("part copy beyond the end: %v", err)
 	}
 	_, err = c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId})
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err = c.ListParts(ctx, &s3.ListPartsInput{Bucket: &bucket, Key: key, UploadId: up.UploadId}); errorCode(err) != "NoSuchUpload" {
 		t.Errorf("parts of an aborted upload: %v", err)
 	}
@@ -183,14 +185,14 @@ func TestSDKCopyTagDelete(t *testing.T) {
 	put := func(key, body string) {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader(body),
 			Metadata: map[string]string{"m": "1"}, Tagging: aws.String("a=b"), ContentType: aws.String("a/b")})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	src := "dir/söurce +%?&.txt"
 	put(src, "content")
 	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("/copies/dir/s%C3%B6urce%20+%25%3F%26.txt")})
-	must(t, err)
+	testutil.Must(t, err)
 	head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("copy")})
-	must(t, err)
+	testutil.Must(t, err)
 	if head.Metadata["m"] != "1" || aws.ToString(head.ContentType) != "a/b" || aws.ToInt64(head.ContentLength) != 7 {
 		t.Errorf("copied: %+v", head)
 	}
@@ -200,19 +202,19 @@ func TestSDKCopyTagDelete(t *testing.T) {
 	}
 	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("copies/copy"),
 		MetadataDirective: types.MetadataDirectiveReplace, Metadata: map[string]string{"n": "2"}, TaggingDirective: types.TaggingDirectiveReplace, Tagging: aws.String("x=y")})
-	must(t, err)
+	testutil.Must(t, err)
 	tags, err := c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy")})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(tags.TagSet) != 1 || *tags.TagSet[0].Key != "x" {
 		t.Errorf("tags: %+v", tags.TagSet)
 	}
 	_, err = c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy"), Tagging: &types.Tagging{TagSet: []types.Tag{
 		{Key: aws.String("k1"), Value: aws.String("v1")}, {Key: aws.String("k2"), Value: aws.String("")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.DeleteObjectTagging(ctx, &s3.DeleteObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy")})
-	must(t, err)
+	testutil.Must(t, err)
 	tags, err = c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy")})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(tags.TagSet) != 0 {
 		t.Errorf("tags after delete: %+v", tags.TagSet)
 	}
@@ -239,12 +241,12 @@ func TestSDKCopyTagDelete(t *testing.T) {
 	put("two", "2")
 	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
 		{Key: aws.String("one")}, {Key: aws.String("two"), ETag: aws.String("wrong")}, {Key: aws.String("never")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(res.Deleted) != 2 || len(res.Errors) != 1 || *res.Errors[0].Key != "two" || *res.Errors[0].Code != "PreconditionFailed" {
 		t.Errorf("DeleteObjects: %+v %+v", res.Deleted, res.Errors)
 	}
 	res, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Quiet: aws.Bool(true), Objects: []types.ObjectIdentifier{{Key: aws.String("two")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(res.Deleted) != 0 || len(res.Errors) != 0 {
 		t.Errorf("quiet: %+v", res)
 	}
@@ -259,21 +261,21 @@ func TestSDKPresigned(t *testing.T) {
 	p := s3.NewPresignClient(c)
 	put, err := p.PresignPutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Metadata: map[string]string{"x": "y"}, ContentType: aws.String("q/r")},
 		s3.WithPresignExpires(time.Minute))
-	must(t, err)
+	testutil.Must(t, err)
 	send := func(method, url string, body string, header http.Header) (*http.Response, string) {
 		t.Helper()
 		req, err := http.NewRequest(method, url, strings.NewReader(body))
-		must(t, err)
+		testutil.Must(t, err)
 		for name, v := range header {
 			if name != "Host" && name != "Content-Length" {
 				req.Header[name] = v
 			}
 		}
 		resp, err := http.DefaultClient.Do(req)
-		must(t, err)
+		testutil.Must(t, err)
 		defer resp.Body.Close()
 		got, err := io.ReadAll(resp.Body)
-		must(t, err)
+		testutil.Must(t, err)
 		return resp, string(got)
 	}
 	defer http.DefaultClient.CloseIdleConnections()
@@ -282,7 +284,7 @@ func TestSDKPresigned(t *testing.T) {
 	}
 	get, err := p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, ResponseContentDisposition: aws.String(`attachment; filename="ü.txt"`),
 		ResponseContentType: aws.String("text/other")}, s3.WithPresignExpires(time.Minute))
-	must(t, err)
+	testutil.Must(t, err)
 	resp, body := send("GET", get.URL, "", nil)
 	if resp.StatusCode != 200 || body != "presigned content" || resp.Header.Get("Content-Type") != "text/other" ||
 		resp.Header.Get("Content-Disposition") != `attachment; filename="ü.txt"` || resp.Header.Get("x-amz-meta-x") != "y" {
@@ -301,13 +303,13 @@ func TestSDKVersionsOfUnversioned(t *testing.T) {
 	bucket := f.bucket("versions")
 	for _, k := range []string{"a/1", "a/2", "b", "c"} {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &k, Body: strings.NewReader(k)})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	var keys []string
 	p := s3.NewListObjectVersionsPaginator(c, &s3.ListObjectVersionsInput{Bucket: &bucket, MaxKeys: aws.Int32(3)})
 	for p.HasMorePages() {
 		page, err := p.NextPage(ctx)
-		must(t, err)
+		testutil.Must(t, err)
 		for _, v := range page.Versions {
 			keys = append(keys, *v.Key)
 			if aws.ToString(v.VersionId) != "null" || !aws.ToBool(v.IsLatest) {
@@ -319,12 +321,12 @@ func TestSDKVersionsOfUnversioned(t *testing.T) {
 		t.Errorf("keys: %v", keys)
 	}
 	get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("b"), VersionId: aws.String("null")})
-	must(t, err)
+	testutil.Must(t, err)
 	if body, _ := io.ReadAll(get.Body); string(body) != "b" {
 		t.Errorf("version null: %q", body)
 	}
 	_, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("b"), VersionId: aws.String("null")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err = c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("b")}); errorCode(err) != "NotFound" {
 		t.Errorf("after the delete: %v", err)
 	}
@@ -341,15 +343,15 @@ func TestSDKDeleteThousand(t *testing.T) {
 	}
 	for _, o := range objects[:20] {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: o.Key, Body: strings.NewReader("x")})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: objects}})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(res.Deleted) != 1000 || len(res.Errors) != 0 || *res.Deleted[999].Key != *objects[999].Key {
 		t.Errorf("%d deleted, %d errors", len(res.Deleted), len(res.Errors))
 	}
 	list, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &bucket})
-	must(t, err)
+	testutil.Must(t, err)
 	if aws.ToInt32(list.KeyCount) != 0 {
 		t.Errorf("%d are left", *list.KeyCount)
 	}
@@ -366,7 +368,7 @@ func TestSDKCreateBucketAgain(t *testing.T) {
 	}
 	tag := types.Tag{Key: aws.String("tag1"), Value: aws.String("value1")}
 	out, err := create(tag)
-	must(t, err)
+	testutil.Must(t, err)
 	if aws.ToString(out.BucketArn) != "arn:aws:s3:::again" {
 		t.Errorf("%v", out)
 	}
@@ -375,14 +377,14 @@ func TestSDKCreateBucketAgain(t *testing.T) {
 		wantAPI(t, err, "BucketAlreadyOwnedByYou")
 	}
 	_, err = create()
-	must(t, err)
+	testutil.Must(t, err)
 	tags, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("again")})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(tags.TagSet) != 1 || *tags.TagSet[0].Value != "value1" {
 		t.Errorf("%+v", tags.TagSet)
 	}
 	h, err := c.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: aws.String("again")})
-	must(t, err)
+	testutil.Must(t, err)
 	if aws.ToString(h.BucketArn) != "arn:aws:s3:::again" {
 		t.Errorf("%v", h)
 	}

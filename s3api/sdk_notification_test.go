@@ -7,6 +7,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestSDKNotificationConfiguration(t *testing.T) {
@@ -30,9 +32,9 @@ func TestSDKNotificationConfiguration(t *testing.T) {
 	if err := put(false); errorCode(err) != "InvalidArgument" {
 		t.Errorf("targets that nobody named: %v", err)
 	}
-	must(t, put(true))
+	testutil.Must(t, put(true))
 	n, err := c.GetBucketNotificationConfiguration(ctx, &s3.GetBucketNotificationConfigurationInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(n.QueueConfigurations) != 1 || len(n.TopicConfigurations) != 1 || len(n.LambdaFunctionConfigurations) != 1 || aws.ToString(n.TopicConfigurations[0].Id) == "" ||
 		len(n.TopicConfigurations[0].Events) != 2 {
 		t.Fatalf("%+v", n)
@@ -41,7 +43,7 @@ func TestSDKNotificationConfiguration(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	conf = &types.NotificationConfiguration{}
-	must(t, put(false))
+	testutil.Must(t, put(false))
 	if n, err := c.GetBucketNotificationConfiguration(ctx, &s3.GetBucketNotificationConfigurationInput{Bucket: b}); err != nil || len(n.QueueConfigurations) != 0 {
 		t.Errorf("%+v %v", n, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -94,7 +95,7 @@ func TestBucketPolicyStaysWithItsOwner(t *testing.T) {
 	other, account := f.stranger("other")
 	all := fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"%s"},"Action":"s3:*","Resource":["arn:aws:s3:::stays","arn:aws:s3:::stays/*"]}]}`, account)
 	_, err := f.client().PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: &all})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = other.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
 	wantCode(t, "get", err, "MethodNotAllowed")
 	f.putPolicy(*b, `{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":["arn:aws:s3:::stays","arn:aws:s3:::stays/*"]}`)
@@ -102,7 +103,7 @@ func TestBucketPolicyStaysWithItsOwner(t *testing.T) {
 		t.Errorf("anonymous: %d %v %s", a.status, a.header, a.body)
 	}
 	_, err = f.client().PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: &all})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = other.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: aws.String(strings.ReplaceAll(all, "Allow", "Deny"))})
 	wantCode(t, "put", err, "MethodNotAllowed")
 	_, err = other.DeleteBucketPolicy(ctx, &s3.DeleteBucketPolicyInput{Bucket: b})
@@ -110,7 +111,7 @@ func TestBucketPolicyStaysWithItsOwner(t *testing.T) {
 	_, err = other.GetBucketCors(ctx, &s3.GetBucketCorsInput{Bucket: b})
 	wantCode(t, "what is not the policy", err, "NoSuchCORSConfiguration")
 	got, err := f.client().GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if *got.Policy != all {
 		t.Errorf("the policy is now %s", *got.Policy)
 	}
@@ -122,19 +123,19 @@ func TestUserPoliciesLookAtObjects(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("looks"))
 	_, key, err := f.iam.CreateUser(ctx, "lou", iam.CreateUserOptions{AccountID: testAccount})
-	must(t, err)
+	testutil.Must(t, err)
 	lou := party{Client: f.client(func(o *s3.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(key.ID, key.Secret.Reveal(), "")
 	})}
 	held := func(statements string) {
 		t.Helper()
-		must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "lou"}, "p", []byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
+		testutil.Must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "lou"}, "p", []byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
 	}
 	f.versioning(*b, types.BucketVersioningStatusEnabled)
 	ids := map[string]string{}
 	for _, team := range []string{"red", "blue"} {
 		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: &team, Body: strings.NewReader("x"), Tagging: aws.String("team=" + team)})
-		must(t, err)
+		testutil.Must(t, err)
 		ids[team] = *out.VersionId
 	}
 	held(`{"Effect":"Allow","Action":"s3:GetObject","Resource":"*"},
@@ -194,9 +195,9 @@ func TestPolicyAsksForConditionalWrites(t *testing.T) {
 	wantCode(t, "put", put("a", nil), "AccessDenied")
 	wantCode(t, "put once", put("a", aws.String("*")), "")
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("m")})
-	must(t, err)
+	testutil.Must(t, err)
 	part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("m"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
-	must(t, err)
+	testutil.Must(t, err)
 	done := &s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("m"), UploadId: up.UploadId,
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}}
 	_, err = c.CompleteMultipartUpload(ctx, done)
@@ -212,8 +213,8 @@ func TestPoliciesLookAtLocks(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String("locks")
 	_, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: b, ObjectLockEnabledForBucket: aws.Bool(true)})
-	must(t, err)
-	must(t, party{Client: c}.put(b, "key", ""))
+	testutil.Must(t, err)
+	testutil.Must(t, party{Client: c}.put(b, "key", ""))
 	retain := func(mode types.ObjectLockRetentionMode, days int) error {
 		_, err := c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: b, Key: aws.String("key"), BypassGovernanceRetention: aws.Bool(true),
 			Retention: &types.ObjectLockRetention{Mode: mode, RetainUntilDate: aws.Time(time.Now().AddDate(0, 0, days))}})

@@ -9,6 +9,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestRenameObject(t *testing.T) {
@@ -17,7 +19,7 @@ func TestRenameObject(t *testing.T) {
 	ctx := context.Background()
 	put := func(key, body string) *s3.PutObjectOutput {
 		out, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: strings.NewReader(body), Metadata: map[string]string{"m": "1"}})
-		must(t, err)
+		testutil.Must(t, err)
 		return out
 	}
 	a := put("dir/ä + b", "one")
@@ -26,10 +28,10 @@ func TestRenameObject(t *testing.T) {
 	for i, source := range []string{"dir/ä + b", "bkt/d0", "/bkt/d1"} {
 		_, err := c.RenameObject(ctx, &s3.RenameObjectInput{Bucket: &b, Key: aws.String("d" + string(rune('0'+i))),
 			RenameSource: aws.String(strings.ReplaceAll(url.QueryEscape(source), "+", "%20")), SourceIfMatch: a.ETag})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	got, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: aws.String("d2")})
-	must(t, err)
+	testutil.Must(t, err)
 	if body, _ := io.ReadAll(got.Body); string(body) != "one" || *got.ETag != *a.ETag || got.Metadata["m"] != "1" {
 		t.Errorf("renamed = %q, %+v", body, got)
 	}
@@ -50,8 +52,8 @@ func TestRenameObject(t *testing.T) {
 	}
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("d2")}), "InvalidRequest")
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("x"), RenameSource: aws.String("none")}), "NoSuchKey")
-	must(t, rename(s3.RenameObjectInput{Key: aws.String("c"), ClientToken: aws.String("t1")}))
-	must(t, rename(s3.RenameObjectInput{Key: aws.String("c"), ClientToken: aws.String("t1")}))
+	testutil.Must(t, rename(s3.RenameObjectInput{Key: aws.String("c"), ClientToken: aws.String("t1")}))
+	testutil.Must(t, rename(s3.RenameObjectInput{Key: aws.String("c"), ClientToken: aws.String("t1")}))
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("c"), RenameSource: aws.String("y"), ClientToken: aws.String("t1")}), "IdempotencyParameterMismatch")
 	stranger, _ := f.stranger("eve")
 	_, err = stranger.RenameObject(ctx, &s3.RenameObjectInput{Bucket: &b, Key: aws.String("x"), RenameSource: aws.String("c")})

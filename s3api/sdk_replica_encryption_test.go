@@ -12,6 +12,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestSDKReplicaEncryption checks that replicas of objects with SSE-KMS are encrypted with the key of the rule, on this
@@ -23,7 +24,7 @@ func TestSDKReplicaEncryption(t *testing.T) {
 	src := source.versioned("src")
 	source.versioned("dst")
 	destination.versioned("copies")
-	must(t, source.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
+	testutil.Must(t, source.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
 	role := source.role(testAccount)
 	selected := &types.SourceSelectionCriteria{SseKmsEncryptedObjects: &types.SseKmsEncryptedObjects{Status: types.SseKmsEncryptedObjectsStatusEnabled}}
 	key := &types.EncryptionConfiguration{ReplicaKmsKeyID: aws.String("alias/aws/s3")}
@@ -43,17 +44,17 @@ func TestSDKReplicaEncryption(t *testing.T) {
 	if err := put(nil, key); errorCode(err) != "InvalidRequest" || !strings.Contains(err.Error(), "SseKmsEncryptedObjects must be specified if EncryptionConfiguration is present.") {
 		t.Error(err)
 	}
-	must(t, put(selected, key))
+	testutil.Must(t, put(selected, key))
 	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: src, Key: aws.String("k"), Body: strings.NewReader("secret"), ServerSideEncryption: types.ServerSideEncryptionAwsKms})
-	must(t, err)
-	eventually(t, "the version is not replicated", func() bool {
+	testutil.Must(t, err)
+	testutil.Eventually(t, "the version is not replicated", func() bool {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: src, Key: aws.String("k")})
-		must(t, err)
+		testutil.Must(t, err)
 		return h.ReplicationStatus == types.ReplicationStatusCompleted
 	})
 	for bucket, client := range map[string]*s3.Client{"dst": c, "copies": remoteClient} {
 		got, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("k")})
-		must(t, err)
+		testutil.Must(t, err)
 		if text, err := io.ReadAll(got.Body); err != nil || string(text) != "secret" || got.ServerSideEncryption != types.ServerSideEncryptionAwsKms {
 			t.Errorf("%s: %s %v %v", bucket, text, err, got.ServerSideEncryption)
 		}

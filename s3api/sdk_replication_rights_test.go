@@ -26,7 +26,7 @@ import (
 func (f *fixture) user(name, account, statements string) party {
 	f.t.Helper()
 	_, key, err := f.iam.CreateUser(context.Background(), name, iam.CreateUserOptions{AccountID: account})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	f.grant(name, statements)
 	return party{account: account, Client: f.client(func(o *s3.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(key.ID, key.Secret.Reveal(), "")
@@ -35,7 +35,7 @@ func (f *fixture) user(name, account, statements string) party {
 
 func (f *fixture) grant(name, statements string) {
 	f.t.Helper()
-	must(f.t, f.iam.PutPolicy(context.Background(), iam.Holder{Kind: iam.KindUser, Name: name}, "p", []byte(`{"Statement":[`+statements+`]}`)))
+	testutil.Must(f.t, f.iam.PutPolicy(context.Background(), iam.Holder{Kind: iam.KindUser, Name: name}, "p", []byte(`{"Statement":[`+statements+`]}`)))
 }
 
 // role creates the role that party.replicate names, with all permissions in its account, and returns its ARN.
@@ -43,8 +43,8 @@ func (f *fixture) role(account string) *string {
 	f.t.Helper()
 	trust := `{"Statement":{"Effect":"Allow","Principal":{"Service":"s3.amazonaws.com"},"Action":"sts:AssumeRole"}}`
 	r, err := f.iam.CreateRole(f.t.Context(), account, "replication", []byte(trust), iam.RoleOptions{})
-	must(f.t, err)
-	must(f.t, f.iam.AttachPolicy(f.t.Context(), r.Holder(), "arn:aws:iam::aws:policy/AdministratorAccess"))
+	testutil.Must(f.t, err)
+	testutil.Must(f.t, f.iam.AttachPolicy(f.t.Context(), r.Holder(), "arn:aws:iam::aws:policy/AdministratorAccess"))
 	return &r.ARN
 }
 
@@ -54,8 +54,8 @@ func (f *fixture) replicateAs(user, src, dst string) {
 	all := f.iam.Principals(f.t.Context(), testAccount)
 	who := all[slices.IndexFunc(all, func(p iam.Principal) bool { return p.UserName == user })]
 	ref, err := json.Marshal(who.Ref())
-	must(f.t, err)
-	must(f.t, f.objects.Configs.PutBucketConfig(f.t.Context(), who, src, object.ConfigReplication, fmt.Appendf(nil,
+	testutil.Must(f.t, err)
+	testutil.Must(f.t, f.objects.Configs.PutBucketConfig(f.t.Context(), who, src, object.ConfigReplication, fmt.Appendf(nil,
 		`{"Role":"arn:aws:iam::123456789012:role/replication","RequestedBy":%s,`+
 			`"Rules":[{"ID":"1","Enabled":true,"Priority":1,"Filter":{},"Bucket":"arn:aws:s3:::%s","Markers":true}]}`, ref, dst)))
 }
@@ -81,10 +81,10 @@ func (f *fixture) replicatedWithin(timeout time.Duration, c *s3.Client, bucket, 
 	f.t.Helper()
 	ctx := context.Background()
 	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &key, Body: strings.NewReader("x"), Tagging: aws.String("k=v")})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	for deadline := time.Now().Add(timeout); ; time.Sleep(10 * time.Millisecond) {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: &key})
-		must(f.t, err)
+		testutil.Must(f.t, err)
 		if h.ReplicationStatus != "PENDING" || time.Now().After(deadline) {
 			return h.ReplicationStatus
 		}
@@ -138,10 +138,10 @@ func TestReplicationActsForItsAuthor(t *testing.T) {
 		f.grant("sam", step.statements)
 		_, err := c.PutObjectAnnotation(ctx, &s3.PutObjectAnnotationInput{Bucket: aws.String("src"), Key: aws.String("3"), AnnotationName: &step.name,
 			AnnotationPayload: strings.NewReader("x")})
-		must(t, err)
-		eventually(t, "the annotation "+step.name+" is not "+string(step.want), func() bool {
+		testutil.Must(t, err)
+		testutil.Eventually(t, "the annotation "+step.name+" is not "+string(step.want), func() bool {
 			a, err := c.GetObjectAnnotation(ctx, &s3.GetObjectAnnotationInput{Bucket: aws.String("src"), Key: aws.String("3"), AnnotationName: &step.name})
-			must(t, err)
+			testutil.Must(t, err)
 			a.AnnotationPayload.Close()
 			return a.ReplicationStatus == step.want
 		})
@@ -151,12 +151,12 @@ func TestReplicationActsForItsAuthor(t *testing.T) {
 	f.grant("sam", onSrc+`,{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::dst/*"}`)
 	status("when he may again", "5", "COMPLETED")
 	sam, err := f.iam.User(ctx, testAccount, "sam")
-	must(t, err)
-	must(t, errors.Join(f.iam.DeleteAccessKey(ctx, sam.AccessKeys[0]), f.iam.DeletePolicy(ctx, sam.Holder(), "p"), f.iam.Delete(ctx, sam.Holder())))
+	testutil.Must(t, err)
+	testutil.Must(t, errors.Join(f.iam.DeleteAccessKey(ctx, sam.AccessKeys[0]), f.iam.DeletePolicy(ctx, sam.Holder(), "p"), f.iam.Delete(ctx, sam.Holder())))
 	status("when he is no more", "6", "FAILED")
 	f.user("sam", testAccount, `{"Effect":"Allow","Action":"s3:*","Resource":"*"}`)
 	status("when somebody else has his name", "7", "FAILED")
-	must(t, party{Client: c}.replicate("src", "dst"))
+	testutil.Must(t, party{Client: c}.replicate("src", "dst"))
 	status("by the role, once it is put again", "8", "COMPLETED")
 
 	// A user who can configure replication but cannot read the bucket must not get copies of its objects.
@@ -174,7 +174,7 @@ func TestReplicationWithoutAuthor(t *testing.T) {
 	f.versioned("src")
 	f.versioned("dst")
 	_, root := f.iam.Root()
-	must(t, f.objects.Configs.PutBucketConfig(ctx, root.Principal, "src", object.ConfigReplication, []byte(
+	testutil.Must(t, f.objects.Configs.PutBucketConfig(ctx, root.Principal, "src", object.ConfigReplication, []byte(
 		`{"Role":"arn:aws:iam::123456789012:role/r","Rules":[{"ID":"1","Enabled":true,"Priority":1,"Filter":{},"Bucket":"arn:aws:s3:::dst","Markers":false}]}`)))
 	for i, step := range []struct {
 		what, user, statements string
@@ -202,27 +202,27 @@ func TestTargetsOfAccounts(t *testing.T) {
 	destination.versioned("copies")
 	far := delivery.Target{Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret),
 		Accounts: []string{testAccount}}
-	must(t, source.targets.Put(ctx, far))
-	must(t, source.targets.Put(ctx, delivery.Target{Name: "hook", Kind: delivery.Webhook, URL: "http://127.0.0.1:1/", Accounts: []string{testAccount}}))
+	testutil.Must(t, source.targets.Put(ctx, far))
+	testutil.Must(t, source.targets.Put(ctx, delivery.Target{Name: "hook", Kind: delivery.Webhook, URL: "http://127.0.0.1:1/", Accounts: []string{testAccount}}))
 	bob := source.party("bob")
 	source.role(testAccount)
 	source.role(bob.account)
 	mine, his := source.versioned("mine"), aws.String("his")
 	for _, name := range []string{*his, "hers"} {
 		_, err := bob.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &name})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: &name, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
-		must(t, err)
+		testutil.Must(t, err)
 	}
-	must(t, party{Client: c}.replicate(*mine, "far"))
+	testutil.Must(t, party{Client: c}.replicate(*mine, "far"))
 	wantCode(t, "to a target of another account", bob.replicate(*his, "far"), "InvalidRequest")
 	_, err := bob.PutBucketNotificationConfiguration(ctx, &s3.PutBucketNotificationConfigurationInput{Bucket: his, NotificationConfiguration: &types.NotificationConfiguration{
 		QueueConfigurations: []types.QueueConfiguration{{QueueArn: aws.String("arn:aureole:webhook:::hook"), Events: []types.Event{"s3:ObjectCreated:*"}}}}})
 	wantCode(t, "notifications to a target of another account", err, "InvalidArgument")
 
 	far.Accounts = []string{delivery.AllAccounts}
-	must(t, source.targets.Put(ctx, far))
-	must(t, bob.replicate(*his, "far"))
+	testutil.Must(t, source.targets.Put(ctx, far))
+	testutil.Must(t, bob.replicate(*his, "far"))
 	for _, p := range []struct {
 		c      *s3.Client
 		bucket string
@@ -249,23 +249,23 @@ func TestTargetsOfAccounts(t *testing.T) {
 	destination.wantKeys(remoteClient, "copies", bob.account+"/k", "k", "src-k")
 
 	// After a target was deleted, its name must not refer to a new bucket with the same name.
-	must(t, source.targets.Delete(ctx, "far"))
+	testutil.Must(t, source.targets.Delete(ctx, "far"))
 	_, err = bob.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("far")})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: aws.String("far"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = bob.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: aws.String("far"), Policy: aws.String(
 		`{"Statement":{"Effect":"Allow","Principal":"*","Action":["s3:ReplicateObject","s3:PutObject"],"Resource":"arn:aws:s3:::far/*"}}`)})
-	must(t, err)
+	testutil.Must(t, err)
 	if got := source.replicatedWithin(2*time.Second, c, "mine", "later"); got != "PENDING" {
 		t.Errorf("to a deleted target: %s", got)
 	}
 	source.wantKeys(bob.Client, "far")
 	// Pending replications continue when the target exists again.
-	must(t, source.targets.Put(ctx, far))
-	eventually(t, "the version does not go on", func() bool {
+	testutil.Must(t, source.targets.Put(ctx, far))
+	testutil.Eventually(t, "the version does not go on", func() bool {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: mine, Key: aws.String("later")})
-		must(t, err)
+		testutil.Must(t, err)
 		return h.ReplicationStatus == "COMPLETED"
 	})
 
@@ -273,21 +273,21 @@ func TestTargetsOfAccounts(t *testing.T) {
 	allow := func(bucket string) {
 		_, err = bob.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &bucket, Policy: aws.String(
 			`{"Statement":{"Effect":"Allow","Principal":"*","Action":"s3:ReplicateObject","Resource":"arn:aws:s3:::` + bucket + `/*"}}`)})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	allow("hers")
-	must(t, party{Client: c}.replicate(*mine, "hers"))
+	testutil.Must(t, party{Client: c}.replicate(*mine, "hers"))
 	if got := source.replicated(c, "mine", "across"); got != "COMPLETED" {
 		t.Errorf("to a bucket of another account that lets it in: %s", got)
 	}
 	source.versioned("next")
-	must(t, party{Client: c}.replicate(*mine, "next"))
+	testutil.Must(t, party{Client: c}.replicate(*mine, "next"))
 	_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: aws.String("next")})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = bob.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("next")})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = bob.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: aws.String("next"), VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
-	must(t, err)
+	testutil.Must(t, err)
 	allow("next")
 	if got := source.replicated(c, "mine", "sniped"); got != "FAILED" {
 		t.Errorf("to a bucket that another account made anew: %s", got)
@@ -298,7 +298,7 @@ func TestTargetsOfAccounts(t *testing.T) {
 func (f *fixture) wantKeys(c *s3.Client, bucket string, want ...string) {
 	f.t.Helper()
 	l, err := c.ListObjectsV2(context.Background(), &s3.ListObjectsV2Input{Bucket: &bucket})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	var got []string
 	for _, o := range l.Contents {
 		got = append(got, *o.Key)

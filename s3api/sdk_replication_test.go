@@ -17,24 +17,15 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func (f *fixture) versioned(name string) *string {
 	f.bucket(name)
 	_, err := f.client().PutBucketVersioning(context.Background(), &s3.PutBucketVersioningInput{Bucket: &name,
 		VersioningConfiguration: &types.VersioningConfiguration{Status: types.BucketVersioningStatusEnabled}})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	return &name
-}
-
-// eventually waits until ask returns true.
-func eventually(t *testing.T, what string, ask func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(60 * time.Second); !ask(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal(what)
-		}
-	}
 }
 
 // TestSDKReplication replicates to another server and to a bucket on the same server.
@@ -44,7 +35,7 @@ func TestSDKReplication(t *testing.T) {
 	ctx := context.Background()
 	src, dst := source.versioned("src"), source.versioned("dst")
 	destination.versioned("copies")
-	must(t, source.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
+	testutil.Must(t, source.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
 	if _, err := c.GetBucketReplication(ctx, &s3.GetBucketReplicationInput{Bucket: src}); errorCode(err) != "ReplicationConfigurationNotFoundError" {
 		t.Errorf("%v", err)
 	}
@@ -59,18 +50,18 @@ func TestSDKReplication(t *testing.T) {
 			Destination:             &types.Destination{Bucket: aws.String("arn:aws:s3:::far"), StorageClass: types.StorageClassStandardIa}},
 	}}
 	_, err := c.PutBucketReplication(ctx, &s3.PutBucketReplicationInput{Bucket: src, ReplicationConfiguration: conf})
-	must(t, err)
+	testutil.Must(t, err)
 	got, err := c.GetBucketReplication(ctx, &s3.GetBucketReplicationInput{Bucket: src})
-	must(t, err)
+	testutil.Must(t, err)
 	if !reflect.DeepEqual(got.ReplicationConfiguration, conf) {
 		t.Errorf("%+v", got.ReplicationConfiguration)
 	}
 	data := bytes.Repeat([]byte("0123456789abcdef"), 20<<10)
 	put, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: src, Key: aws.String("a/b c"), Body: bytes.NewReader(data), Tagging: aws.String("k=v"), Metadata: map[string]string{"m": "1"}, ContentType: aws.String("text/x")})
-	must(t, err)
-	eventually(t, "the version is not replicated", func() bool {
+	testutil.Must(t, err)
+	testutil.Eventually(t, "the version is not replicated", func() bool {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: src, Key: aws.String("a/b c")})
-		must(t, err)
+		testutil.Must(t, err)
 		return h.ReplicationStatus == "COMPLETED"
 	})
 	for where, get := range map[string]func() (*s3.GetObjectOutput, error){
@@ -97,18 +88,18 @@ func TestSDKReplication(t *testing.T) {
 	// The replica of a multipart upload has the same parts, and so the same ETag.
 	parts := [][]byte{bytes.Repeat([]byte("p"), 5<<20+1), bytes.Repeat([]byte("q"), 5<<20), []byte("end")}
 	u, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: src, Key: aws.String("a/parts"), Tagging: aws.String("k=v"), Metadata: map[string]string{"m": "1"}})
-	must(t, err)
+	testutil.Must(t, err)
 	done := &types.CompletedMultipartUpload{}
 	for i, part := range parts {
 		p, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: src, Key: aws.String("a/parts"), UploadId: u.UploadId, PartNumber: aws.Int32(int32(2*i + 1)), Body: bytes.NewReader(part)})
-		must(t, err)
+		testutil.Must(t, err)
 		done.Parts = append(done.Parts, types.CompletedPart{PartNumber: aws.Int32(int32(2*i + 1)), ETag: p.ETag})
 	}
 	whole, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: src, Key: aws.String("a/parts"), UploadId: u.UploadId, MultipartUpload: done})
-	must(t, err)
-	eventually(t, "the upload is not replicated", func() bool {
+	testutil.Must(t, err)
+	testutil.Eventually(t, "the upload is not replicated", func() bool {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: src, Key: aws.String("a/parts")})
-		must(t, err)
+		testutil.Must(t, err)
 		return h.ReplicationStatus == "COMPLETED"
 	})
 	for where, get := range map[string]func(part int32) (*s3.GetObjectOutput, error){
@@ -121,7 +112,7 @@ func TestSDKReplication(t *testing.T) {
 	} {
 		for i, part := range parts {
 			g, err := get(int32(i + 1))
-			must(t, err)
+			testutil.Must(t, err)
 			body, err := io.ReadAll(g.Body)
 			check(t, err)
 			check(t, g.Body.Close())
@@ -131,13 +122,13 @@ func TestSDKReplication(t *testing.T) {
 		}
 	}
 	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: src, Key: aws.String("a/b c")})
-	must(t, err)
-	eventually(t, "the marker is not replicated", func() bool {
+	testutil.Must(t, err)
+	testutil.Eventually(t, "the marker is not replicated", func() bool {
 		_, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: dst, Key: aws.String("a/b c")})
 		return err != nil
 	})
 	_, err = c.DeleteBucketReplication(ctx, &s3.DeleteBucketReplicationInput{Bucket: src})
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func TestReplicationErrors(t *testing.T) {
@@ -187,11 +178,11 @@ func TestSDKNotificationReachesWebhook(t *testing.T) {
 	}))
 	defer hook.Close()
 	ctx := context.Background()
-	must(t, f.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL}))
+	testutil.Must(t, f.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL}))
 	b := aws.String(f.bucket("tell"))
 	_, err := f.client().PutBucketNotificationConfiguration(ctx, &s3.PutBucketNotificationConfigurationInput{Bucket: b, NotificationConfiguration: &types.NotificationConfiguration{
 		QueueConfigurations: []types.QueueConfiguration{{Id: aws.String("q"), QueueArn: aws.String("arn:aws:sqs:us-east-1:123456789012:hook"), Events: []types.Event{"s3:ObjectCreated:*"}}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	if m := <-heard; !strings.Contains(m, `"Event":"s3:TestEvent"`) || !strings.Contains(m, `"Bucket":"tell"`) {
 		t.Error(m)
 	}

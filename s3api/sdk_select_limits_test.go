@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -25,11 +26,11 @@ func longQuery(f *fixture) *s3.SelectObjectContentInput {
 	line := strings.Repeat("a", 100_000) + "\n"
 	for range 1000 {
 		_, err := io.WriteString(z, line)
-		must(f.t, err)
+		testutil.Must(f.t, err)
 	}
-	must(f.t, z.Close())
+	testutil.Must(f.t, z.Close())
 	_, err := f.client().PutObject(context.Background(), &s3.PutObjectInput{Bucket: aws.String("bkt"), Key: aws.String("a.gz"), Body: bytes.NewReader(b.Bytes())})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	return &s3.SelectObjectContentInput{
 		Bucket: aws.String("bkt"), Key: aws.String("a.gz"), ExpressionType: types.ExpressionTypeSql,
 		Expression:          aws.String("SELECT 1 FROM S3Object WHERE _1 LIKE '%" + strings.Repeat("a", 500) + "_b%'"),
@@ -46,11 +47,11 @@ func TestSelectsAtOnce(t *testing.T) {
 	ctx := context.Background()
 	in := longQuery(f)
 	out, err := f.client().SelectObjectContent(ctx, in)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err := f.client().SelectObjectContent(ctx, in); errorCode(err) != "Busy" {
 		t.Errorf("a second query: %v", err)
 	}
-	must(t, out.GetStream().Close())
+	testutil.Must(t, out.GetStream().Close())
 	short := &s3.SelectObjectContentInput{Key: in.Key, Expression: aws.String("SELECT 1 FROM S3Object LIMIT 1"), InputSerialization: in.InputSerialization, OutputSerialization: toCSV}
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(50 * time.Millisecond) {
 		got, _, err := selected(f.client(), short)
@@ -68,7 +69,7 @@ func TestSelectEndsWithTheServer(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	out, err := f.client().SelectObjectContent(context.Background(), longQuery(f))
-	must(t, err)
+	testutil.Must(t, err)
 	defer out.GetStream().Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer cancel()

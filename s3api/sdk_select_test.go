@@ -13,6 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -60,7 +62,7 @@ func TestSelectObjectContent(t *testing.T) {
 	put := func(key, data string, enc types.ServerSideEncryption) {
 		t.Helper()
 		_, err := c.PutObject(context.Background(), &s3.PutObjectInput{Bucket: aws.String("bkt"), Key: &key, Body: strings.NewReader(data), ServerSideEncryption: enc})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	const people = "name,age\nann,31\nbob,5\n"
 	put("csv", people, types.ServerSideEncryptionAes256)
@@ -68,7 +70,7 @@ func TestSelectObjectContent(t *testing.T) {
 	var zipped bytes.Buffer
 	z := gzip.NewWriter(&zipped)
 	io.WriteString(z, people)
-	must(t, z.Close())
+	testutil.Must(t, z.Close())
 	put("gz", zipped.String(), "")
 	var large strings.Builder
 	large.WriteString("i,text\n")
@@ -159,7 +161,7 @@ func TestSelectObjectContent(t *testing.T) {
 	// A client that disconnects early must not leave the object open.
 	out, err := c.SelectObjectContent(context.Background(), &s3.SelectObjectContentInput{Bucket: aws.String("bkt"), Key: aws.String("large"), ExpressionType: types.ExpressionTypeSql,
 		Expression: aws.String("select * from S3Object"), InputSerialization: csvHeader, OutputSerialization: toCSV})
-	must(t, err)
+	testutil.Must(t, err)
 	<-out.GetStream().Events()
-	must(t, out.GetStream().Close())
+	testutil.Must(t, out.GetStream().Close())
 }

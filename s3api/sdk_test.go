@@ -14,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func randomBytes(seed uint64, n int) []byte {
@@ -37,7 +39,7 @@ func TestSDKObjectLife(t *testing.T) {
 				Bucket: &bucket, Key: &key, Body: bytes.NewReader(data), ContentType: aws.String("text/x-test"),
 				Metadata: map[string]string{"Mixed-Case": "value", "german": "Grüße"}, CacheControl: aws.String("no-cache"),
 			})
-			must(t, err)
+			testutil.Must(t, err)
 			sum := md5.Sum(data)
 			etag := `"` + hex.EncodeToString(sum[:]) + `"`
 			if aws.ToString(put.ETag) != etag {
@@ -47,10 +49,10 @@ func TestSDKObjectLife(t *testing.T) {
 				t.Error("no CRC32 in the answer to a put with CRC32")
 			}
 			get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key})
-			must(t, err)
+			testutil.Must(t, err)
 			got, err := io.ReadAll(get.Body)
-			must(t, err)
-			must(t, get.Body.Close())
+			testutil.Must(t, err)
+			testutil.Must(t, get.Body.Close())
 			if !bytes.Equal(got, data) {
 				t.Error("the body came back different")
 			}
@@ -63,21 +65,21 @@ func TestSDKObjectLife(t *testing.T) {
 				t.Errorf("metadata that is not ASCII: %q", m)
 			}
 			head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: &key})
-			must(t, err)
+			testutil.Must(t, err)
 			if aws.ToInt64(head.ContentLength) != int64(size) || aws.ToString(head.ETag) != etag || head.ChecksumCRC32 != nil {
 				t.Errorf("head: %+v", head)
 			}
 			if size > 100 {
 				part, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, Range: aws.String("bytes=10-99")})
-				must(t, err)
+				testutil.Must(t, err)
 				got, err := io.ReadAll(part.Body)
-				must(t, err)
+				testutil.Must(t, err)
 				if !bytes.Equal(got, data[10:100]) || aws.ToString(part.ContentRange) != fmt.Sprintf("bytes 10-99/%d", size) {
 					t.Errorf("range: %d bytes, %s", len(got), aws.ToString(part.ContentRange))
 				}
 			}
 			_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: &key})
-			must(t, err)
+			testutil.Must(t, err)
 			_, err = c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key})
 			if errorCode(err) != "NoSuchKey" {
 				t.Errorf("get after delete: %v", err)
@@ -98,14 +100,14 @@ func TestSDKListing(t *testing.T) {
 	want = append(want, "b c/+&%<>\"'", "b c/ünï", "z")
 	for _, k := range want {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: &k, Body: strings.NewReader("x")})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	for _, encoding := range []types.EncodingType{"", types.EncodingTypeUrl} {
 		var got []string
 		p := s3.NewListObjectsV2Paginator(c, &s3.ListObjectsV2Input{Bucket: &bucket, MaxKeys: aws.Int32(7), EncodingType: encoding, FetchOwner: aws.Bool(true)})
 		for p.HasMorePages() {
 			page, err := p.NextPage(ctx)
-			must(t, err)
+			testutil.Must(t, err)
 			for _, o := range page.Contents {
 				key := aws.ToString(o.Key)
 				if encoding == types.EncodingTypeUrl {
@@ -122,12 +124,12 @@ func TestSDKListing(t *testing.T) {
 		}
 	}
 	page, err := c.ListObjects(ctx, &s3.ListObjectsInput{Bucket: &bucket, Delimiter: aws.String("/"), MaxKeys: aws.Int32(2)})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(page.CommonPrefixes) != 2 || !aws.ToBool(page.IsTruncated) || aws.ToString(page.NextMarker) != "b c/" {
 		t.Errorf("delimiter: %+v", page)
 	}
 	page, err = c.ListObjects(ctx, &s3.ListObjectsInput{Bucket: &bucket, Delimiter: aws.String("/"), Marker: page.NextMarker})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(page.CommonPrefixes) != 0 || len(page.Contents) != 1 || aws.ToString(page.Contents[0].Key) != "z" {
 		t.Errorf("second page: %+v", page)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestUserPolicies checks how policies of users, groups and buckets are combined. Within an account, one of them must allow
@@ -21,7 +22,7 @@ func TestUserPolicies(t *testing.T) {
 	hers := f.party("owner-of-another-account")
 	user := func(name, account string) party {
 		_, key, err := f.iam.CreateUser(ctx, name, iam.CreateUserOptions{AccountID: account})
-		must(t, err)
+		testutil.Must(t, err)
 		return party{Client: f.client(func(o *s3.Options) {
 			o.Credentials = credentials.NewStaticCredentialsProvider(key.ID, key.Secret.Reveal(), "")
 		})}
@@ -29,11 +30,11 @@ func TestUserPolicies(t *testing.T) {
 	sam, eve := user("sam", testAccount), user("eve", hers.account)
 	held := func(name, statements string) {
 		t.Helper()
-		must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: name}, "p", []byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
+		testutil.Must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: name}, "p", []byte(`{"Version":"2012-10-17","Statement":[`+statements+`]}`)))
 	}
 	b := aws.String(f.bucket("shared"))
-	must(t, party{Client: c}.put(b, "sam/1", ""))
-	must(t, party{Client: c}.put(b, "eve/1", ""))
+	testutil.Must(t, party{Client: c}.put(b, "sam/1", ""))
+	testutil.Must(t, party{Client: c}.put(b, "eve/1", ""))
 
 	wantCode(t, "without a policy", sam.get(b, "sam/1"), "AccessDenied")
 	held("sam", `{"Effect":"Allow","Action":"s3:*Object","Resource":"arn:aws:s3:::shared/${aws:username}/*"}`)
@@ -46,10 +47,10 @@ func TestUserPolicies(t *testing.T) {
 	_, err = sam.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("sams")})
 	wantCode(t, "create a bucket", err, "AccessDenied")
 
-	must(t, func() error { _, err := f.iam.CreateGroup(ctx, "", "lookers", ""); return err }())
-	must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindGroup, Name: "lookers"}, "look", []byte(
+	testutil.Must(t, func() error { _, err := f.iam.CreateGroup(ctx, "", "lookers", ""); return err }())
+	testutil.Must(t, f.iam.PutPolicy(ctx, iam.Holder{Kind: iam.KindGroup, Name: "lookers"}, "look", []byte(
 		`{"Statement":[{"Effect":"Allow","Action":["s3:ListBucket","s3:CreateBucket","s3:ListAllMyBuckets"],"Resource":"*"},{"Effect":"Deny","Action":"s3:DeleteObject","Resource":"*"}]}`)))
-	must(t, f.iam.AddToGroup(ctx, "", "lookers", "sam"))
+	testutil.Must(t, f.iam.AddToGroup(ctx, "", "lookers", "sam"))
 	_, err = sam.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b})
 	wantCode(t, "list as a member", err, "")
 	wantCode(t, "a key that is not there and may be listed", sam.get(b, "sam/none"), "NoSuchKey")
@@ -60,11 +61,11 @@ func TestUserPolicies(t *testing.T) {
 	_, err = sam.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("sams-public"), ACL: "public-read", ObjectOwnership: "ObjectWriter"})
 	wantCode(t, "create one with a list and an ownership", err, "AccessDenied")
 	buckets, err := sam.ListBuckets(ctx, &s3.ListBucketsInput{})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(buckets.Buckets) != 2 {
 		t.Errorf("sam's account has %d buckets", len(buckets.Buckets))
 	}
-	must(t, f.iam.RemoveFromGroup(ctx, "", "lookers", "sam"))
+	testutil.Must(t, f.iam.RemoveFromGroup(ctx, "", "lookers", "sam"))
 	_, err = sam.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b})
 	wantCode(t, "list when no longer a member", err, "AccessDenied")
 
@@ -88,12 +89,12 @@ func TestUserPolicies(t *testing.T) {
 			in.GrantRead = aws.String("id=" + to)
 		}
 		_, err := c.PutObject(ctx, in)
-		must(t, err)
+		testutil.Must(t, err)
 	}
-	must(t, party{Client: c}.put(lists, "public", "public-read"))
+	testutil.Must(t, party{Client: c}.put(lists, "public", "public-read"))
 	wantCode(t, "granted, and allowed by its own policy", eve.get(lists, "to-account"), "")
 	wantCode(t, "not granted", eve.get(lists, "to-nobody"), "AccessDenied")
-	must(t, f.iam.DeletePolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "eve"}, "p"))
+	testutil.Must(t, f.iam.DeletePolicy(ctx, iam.Holder{Kind: iam.KindUser, Name: "eve"}, "p"))
 	wantCode(t, "granted, and not given on", eve.get(lists, "to-account"), "AccessDenied")
 	wantCode(t, "public, within the account", sam.get(lists, "public"), "")
 	wantCode(t, "the default list is the root's", sam.get(lists, "to-nobody"), "AccessDenied")

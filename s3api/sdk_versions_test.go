@@ -11,13 +11,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func (f *fixture) versioning(bucket string, status types.BucketVersioningStatus) {
 	f.t.Helper()
 	_, err := f.client().PutBucketVersioning(context.Background(), &s3.PutBucketVersioningInput{Bucket: &bucket,
 		VersioningConfiguration: &types.VersioningConfiguration{Status: status}})
-	must(f.t, err)
+	testutil.Must(f.t, err)
 }
 
 // allVersions returns the complete listing, read in pages of n entries. An entry has the form "key id [latest] [marker]".
@@ -27,7 +29,7 @@ func (f *fixture) allVersions(bucket string, n int32) (all []string) {
 	p := s3.NewListObjectVersionsPaginator(f.client(), &s3.ListObjectVersionsInput{Bucket: &bucket, MaxKeys: &n})
 	for p.HasMorePages() {
 		page, err := p.NextPage(context.Background())
-		must(f.t, err)
+		testutil.Must(f.t, err)
 		for _, v := range page.Versions {
 			all = append(all, fmt.Sprint(*v.Key, " ", *v.VersionId, " ", *v.IsLatest))
 		}
@@ -46,7 +48,7 @@ func TestSDKVersions(t *testing.T) {
 	put := func(key, body string) string {
 		t.Helper()
 		res, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: strings.NewReader(body)})
-		must(t, err)
+		testutil.Must(t, err)
 		return aws.ToString(res.VersionId)
 	}
 	read := func(key, version string) string {
@@ -61,7 +63,7 @@ func TestSDKVersions(t *testing.T) {
 		}
 		defer res.Body.Close()
 		body, err := io.ReadAll(res.Body)
-		must(t, err)
+		testutil.Must(t, err)
 		if version != "" && aws.ToString(res.VersionId) != version {
 			t.Errorf("version %q answered as %q", version, aws.ToString(res.VersionId))
 		}
@@ -76,7 +78,7 @@ func TestSDKVersions(t *testing.T) {
 	}
 	one, two := put("k", "one"), put("k", "two")
 	del, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("k")})
-	must(t, err)
+	testutil.Must(t, err)
 	marker := aws.ToString(del.VersionId)
 	if !aws.ToBool(del.DeleteMarker) || marker == "" {
 		t.Errorf("%+v", del)
@@ -95,14 +97,14 @@ func TestSDKVersions(t *testing.T) {
 		}
 	}
 	cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/k?versionId=" + one)})
-	must(t, err)
+	testutil.Must(t, err)
 	if aws.ToString(cp.CopySourceVersionId) != one || aws.ToString(cp.VersionId) == "" || read("copy", "") != "one" {
 		t.Errorf("%+v", cp)
 	}
 	// After the delete marker is deleted, the key exists again.
 	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
 		{Key: aws.String("k"), VersionId: &marker}, {Key: aws.String("copy")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(res.Errors) != 0 || !aws.ToBool(res.Deleted[0].DeleteMarker) || aws.ToString(res.Deleted[0].DeleteMarkerVersionId) != marker ||
 		!aws.ToBool(res.Deleted[1].DeleteMarker) || aws.ToString(res.Deleted[1].DeleteMarkerVersionId) == "" || res.Deleted[1].VersionId != nil {
 		t.Errorf("%+v", res)
@@ -118,7 +120,7 @@ func TestSDKVersions(t *testing.T) {
 		t.Error("suspended: the wrong versions")
 	}
 	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("k"), VersionId: &two})
-	must(t, err)
+	testutil.Must(t, err)
 	if got := read("k", two); got != "NoSuchVersion" {
 		t.Errorf("deleted version: %q", got)
 	}

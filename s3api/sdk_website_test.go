@@ -14,6 +14,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -21,14 +22,14 @@ import (
 func (f *fixture) visit(addr, method, host, target string, header ...string) response {
 	f.t.Helper()
 	nc, err := net.Dial("tcp", addr)
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	defer nc.Close()
 	_ = nc.SetDeadline(time.Now().Add(60 * time.Second))
 	c := *f.dial()
 	c.Conn = nc
 	c.br.Reset(nc)
 	_, err = io.WriteString(nc, method+" "+target+" HTTP/1.1\r\nHost: "+host+"\r\nContent-Length: 0\r\n"+strings.Join(append(header, ""), "\r\n")+"\r\n")
-	must(f.t, err)
+	testutil.Must(f.t, err)
 	return c.read(method)
 }
 
@@ -54,18 +55,18 @@ func TestSDKWebsite(t *testing.T) {
 		},
 	}
 	_, err := c.PutBucketWebsite(ctx, &s3.PutBucketWebsiteInput{Bucket: b, WebsiteConfiguration: conf})
-	must(t, err)
+	testutil.Must(t, err)
 	got, err := c.GetBucketWebsite(ctx, &s3.GetBucketWebsiteInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if !reflect.DeepEqual(got.RoutingRules, conf.RoutingRules) || !reflect.DeepEqual(got.IndexDocument, conf.IndexDocument) || !reflect.DeepEqual(got.ErrorDocument, conf.ErrorDocument) {
 		t.Errorf("%+v", got)
 	}
 	for key, text := range map[string]string{"index.html": "home", "folder/index.html": "inside", "page.html": "page", "a b/index.html": "spaced"} {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String(key), Body: strings.NewReader(text), ContentType: aws.String("text/html")})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("moved"), Body: strings.NewReader(""), WebsiteRedirectLocation: aws.String("/page.html")})
-	must(t, err)
+	testutil.Must(t, err)
 
 	const host = "site.web.example.test"
 	if a := f.visit(f.addr, "GET", host, "/"); a.status != 403 || !strings.Contains(a.body, "<li>Code: AccessDenied</li>") {
@@ -119,12 +120,12 @@ func TestSDKWebsite(t *testing.T) {
 
 	_, err = c.PutBucketWebsite(ctx, &s3.PutBucketWebsiteInput{Bucket: b, WebsiteConfiguration: &types.WebsiteConfiguration{
 		RedirectAllRequestsTo: &types.RedirectAllRequestsTo{HostName: aws.String("other.example.test"), Protocol: types.ProtocolHttps}}})
-	must(t, err)
+	testutil.Must(t, err)
 	if a := f.visit(f.addr, "GET", host, "/x/y"); a.status != 301 || a.header.Get("Location") != "https://other.example.test/x/y" {
 		t.Errorf("%d %v", a.status, a.header)
 	}
 	_, err = c.DeleteBucketWebsite(ctx, &s3.DeleteBucketWebsiteInput{Bucket: b})
-	must(t, err)
+	testutil.Must(t, err)
 	if a := f.visit(f.addr, "GET", host, "/"); a.status != 404 || !strings.Contains(a.body, "<li>Code: NoSuchWebsiteConfiguration</li>\n<li>Message: The specified bucket does not have a website configuration</li>\n<li>BucketName: site</li>") {
 		t.Errorf("%d %s", a.status, a.body)
 	}
@@ -146,9 +147,9 @@ func TestWebsiteListener(t *testing.T) {
 		t.Fatalf("%d %s", a.status, a.body)
 	}
 	h, err := httpd.New(httpd.Config{Handler: f.server.WebsiteHandler(), Broken: f.server.Broken})
-	must(t, err)
+	testutil.Must(t, err)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	testutil.Must(t, err)
 	served := make(chan error, 1)
 	go func() { served <- h.Serve(ln) }()
 	addr := ln.Addr().String()
@@ -157,7 +158,7 @@ func TestWebsiteListener(t *testing.T) {
 			t.Errorf("%s: %d %s", host, a.status, a.body)
 		}
 	}
-	must(t, h.Shutdown(context.Background()))
+	testutil.Must(t, h.Shutdown(context.Background()))
 	check(t, <-served)
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/core/compat"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -41,7 +42,7 @@ func endings(f *fixture, p party, b *string, upload *string) map[string]func() e
 			return err
 		},
 		"rename onto it": func() error {
-			must(f.t, p.put(b, "source", ""))
+			testutil.Must(f.t, p.put(b, "source", ""))
 			_, err := p.RenameObject(ctx, &s3.RenameObjectInput{Bucket: b, Key: key, RenameSource: aws.String("source")})
 			return err
 		},
@@ -109,16 +110,16 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 			}
 			b := f.listed(name, o)
 			_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "public-read-write"})
-			must(t, err)
+			testutil.Must(t, err)
 			if versioned {
 				_, err = c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}})
-				must(t, err)
+				testutil.Must(t, err)
 			}
 			for what, owner := range map[string]party{"the bucket owner's": {Client: c}, "another grantee's": alice} {
-				must(t, owner.put(b, "mine", "public-read"))
-				must(t, owner.put(b, "public", "public-read"))
+				testutil.Must(t, owner.put(b, "mine", "public-read"))
+				testutil.Must(t, owner.put(b, "public", "public-read"))
 				up, err := owner.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("large")})
-				must(t, err)
+				testutil.Must(t, err)
 				for how, do := range endings(f, bob, b, up.UploadId) {
 					if !strings.HasPrefix(how, "rename") || !versioned {
 						wantCode(t, name+", "+what+": "+how, do(), "AccessDenied")
@@ -133,7 +134,7 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 				wantCode(t, "the bucket's owner deletes what is anybody's", err, "")
 			}
 			// Bob can still change his own objects, and write or delete keys without an object.
-			must(t, bob.put(b, "his", ""))
+			testutil.Must(t, bob.put(b, "his", ""))
 			wantCode(t, "overwrite one's own", bob.put(b, "his", ""), "")
 			_, err = bob.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: aws.String("his")})
 			wantCode(t, "delete one's own", err, "")
@@ -141,24 +142,24 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 			wantCode(t, "delete what is not there", err, "")
 			// An upload that began before the object existed.
 			up, err := bob.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("late")})
-			must(t, err)
+			testutil.Must(t, err)
 			part, err := bob.UploadPart(ctx, &s3.UploadPartInput{Bucket: b, Key: aws.String("late"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
-			must(t, err)
+			testutil.Must(t, err)
 			complete := func() error {
 				_, err := bob.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: b, Key: aws.String("late"), UploadId: up.UploadId,
 					MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}})
 				return err
 			}
-			must(t, alice.put(b, "late", ""))
+			testutil.Must(t, alice.put(b, "late", ""))
 			wantCode(t, "complete an upload over another's object", complete(), "AccessDenied")
 			_, err = alice.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: aws.String("late")})
-			must(t, err)
+			testutil.Must(t, err)
 			wantCode(t, "complete it when that is gone", complete(), "")
 			// A policy can still allow more.
 			f.putPolicy(name, `{"Effect":"Allow","Principal":{"AWS":"`+bob.account+`"},"Action":["s3:PutObject","s3:DeleteObject"],"Resource":"arn:aws:s3:::`+name+`/*"}`)
-			must(t, alice.put(b, "hers", ""))
+			testutil.Must(t, alice.put(b, "hers", ""))
 			wantCode(t, "overwrite by a policy", bob.put(b, "hers", ""), "")
-			must(t, party{Client: c}.put(b, "mine", ""))
+			testutil.Must(t, party{Client: c}.put(b, "mine", ""))
 			_, err = bob.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: aws.String("mine")})
 			wantCode(t, "delete by a policy", err, "")
 		}
@@ -172,16 +173,16 @@ func TestWriteGrantAndNullVersion(t *testing.T) {
 	ctx, c, bob := context.Background(), f.client(), f.party("bob")
 	b := f.listed("suspended", "ObjectWriter")
 	_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "public-read-write"})
-	must(t, err)
+	testutil.Must(t, err)
 	state := func(s types.BucketVersioningStatus) {
 		_, err := c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: b, VersioningConfiguration: &types.VersioningConfiguration{Status: s}})
-		must(t, err)
+		testutil.Must(t, err)
 	}
-	must(t, party{Client: c}.put(b, "k", ""))
+	testutil.Must(t, party{Client: c}.put(b, "k", ""))
 	state("Enabled")
 	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: aws.String("k")})
-	must(t, err)
-	must(t, bob.put(b, "k", ""))
+	testutil.Must(t, err)
+	testutil.Must(t, bob.put(b, "k", ""))
 	state("Suspended")
 	wantCode(t, "put over the owner's null version", bob.put(b, "k", ""), "AccessDenied")
 	_, err = c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("k"), VersionId: aws.String("null")})
@@ -193,10 +194,10 @@ func TestDialectWriteGrant(t *testing.T) {
 	ctx, c, bob := context.Background(), f.client(), f.party("bob")
 	b := f.listed("open", "ObjectWriter")
 	_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "public-read-write"})
-	must(t, err)
-	must(t, party{Client: c}.put(b, "k", ""))
+	testutil.Must(t, err)
+	testutil.Must(t, party{Client: c}.put(b, "k", ""))
 	wantCode(t, "overwrite", bob.put(b, "k", ""), "")
-	must(t, party{Client: c}.put(b, "k", ""))
+	testutil.Must(t, party{Client: c}.put(b, "k", ""))
 	_, err = bob.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: b, Key: aws.String("k")})
 	wantCode(t, "delete", err, "")
 }

@@ -27,9 +27,9 @@ func TestSlowResponsesAreKeptAlive(t *testing.T) {
 	bucket, key := f.bucket("slow"), aws.String("k")
 	for range 20 {
 		up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &bucket, Key: key})
-		must(t, err)
+		testutil.Must(t, err)
 		part, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("part")})
-		must(t, err)
+		testutil.Must(t, err)
 		done := &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}
 		bad := &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(2), ETag: part.ETag}}}
 		_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, MultipartUpload: bad})
@@ -37,12 +37,12 @@ func TestSlowResponsesAreKeptAlive(t *testing.T) {
 			t.Errorf("wrong part: %v", err)
 		}
 		res, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, MultipartUpload: done})
-		must(t, err)
+		testutil.Must(t, err)
 		if !strings.HasSuffix(aws.ToString(res.ETag), `-1"`) {
 			t.Errorf("completed: %+v", res)
 		}
 		cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("slow/k")})
-		must(t, err)
+		testutil.Must(t, err)
 		if cp.CopyObjectResult == nil || aws.ToString(cp.CopyObjectResult.ETag) == "" {
 			t.Errorf("copied: %+v", cp)
 		}
@@ -53,7 +53,7 @@ func TestSlowResponsesAreKeptAlive(t *testing.T) {
 		r := newRequest("PUT", "/slow/copy2", "", "x-amz-copy-source: slow/k")
 		r.sign(f.addr, testKeyID, testSecret)
 		_, err := io.WriteString(conn, r.wire())
-		must(t, err)
+		testutil.Must(t, err)
 		conn.Close()
 	}
 }
@@ -68,7 +68,7 @@ func TestShutdownDrains(t *testing.T) {
 	wire := r.wire()
 	c := f.dial()
 	_, err := io.WriteString(c, wire[:len(wire)-1000])
-	must(t, err)
+	testutil.Must(t, err)
 	for _, want := range []string{"HTTP/1.1 100 Continue\r\n", "\r\n"} { // the server has begun the request
 		if line, err := c.br.ReadString('\n'); line != want {
 			t.Fatalf("after the header the server sent %q (error %v), want %q", line, err, want)
@@ -88,7 +88,7 @@ func TestShutdownDrains(t *testing.T) {
 		return err != nil
 	})
 	_, err = io.WriteString(c, wire[len(wire)-1000:])
-	must(t, err)
+	testutil.Must(t, err)
 	if a := c.read("PUT"); a.status != 200 || !a.close {
 		t.Errorf("the request under way: %d %s close=%t", a.status, a.body, a.close)
 	}

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -27,7 +28,7 @@ func TestBodiesOfTheUnknownHaveATime(t *testing.T) {
 	} {
 		c := f.dial()
 		_, err := io.WriteString(c, request)
-		must(t, err)
+		testutil.Must(t, err)
 		stop := make(chan struct{})
 		go func() {
 			for {
@@ -50,10 +51,10 @@ func TestBodiesOfTheUnknownHaveATime(t *testing.T) {
 	r.sign(f.addr, testKeyID, testSecret)
 	c, wire := f.dial(), r.wire()
 	_, err := io.WriteString(c, wire[:len(wire)-20])
-	must(t, err)
+	testutil.Must(t, err)
 	time.Sleep(500 * time.Millisecond)
 	_, err = io.WriteString(c, wire[len(wire)-20:])
-	must(t, err)
+	testutil.Must(t, err)
 	if a := c.read("POST"); a.status != 200 {
 		t.Errorf("a signed one: %d %s", a.status, a.body)
 	}
@@ -69,7 +70,7 @@ func TestMemoryOfAnonymousRequests(t *testing.T) {
 	body := strings.Repeat("x", 300_000)
 	c := f.dial()
 	_, err := fmt.Fprintf(c, "POST /bkt?delete HTTP/1.1\r\nHost: a\r\nContent-MD5: 1B2M2Y8AsgTpgAmY7PhCfg==\r\nContent-Length: %d\r\n\r\n%s", len(body), body[:200_000])
-	must(t, err)
+	testutil.Must(t, err)
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(time.Millisecond) {
 		if a := f.anonymous("PUT", "/bkt/k", body); a.code() == "SlowDown" && a.status == 503 {
 			break

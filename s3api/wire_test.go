@@ -19,6 +19,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/awshttp/httpd"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
@@ -48,7 +49,7 @@ func TestOddKeys(t *testing.T) {
 		}
 	}
 	list, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &bucket, EncodingType: "url"})
-	must(t, err)
+	testutil.Must(t, err)
 	got := map[string]bool{}
 	for _, o := range list.Contents {
 		got[urlDecode(t, *o.Key)] = true
@@ -187,7 +188,7 @@ func TestStreamingUploads(t *testing.T) {
 		c := f.dial()
 		defer c.Close()
 		_, err := io.WriteString(c, r.wire())
-		must(t, err)
+		testutil.Must(t, err)
 		return c.read("PUT")
 	}
 	length := fmt.Sprintf("x-amz-decoded-content-length: %d", len(content))
@@ -233,7 +234,7 @@ func TestStreamingUploads(t *testing.T) {
 		r.body = sent
 		c := f.dial()
 		_, err := io.WriteString(c, r.wire())
-		must(t, err)
+		testutil.Must(t, err)
 		a := c.read("PUT")
 		c.Close()
 		if want := map[string]int{"right": 200, "altered": 403}[name]; a.status != want {
@@ -275,7 +276,7 @@ func TestExpectContinue(t *testing.T) {
 	head, _, _ := strings.Cut(r.wire(), "\r\n\r\n")
 	fmt.Fprint(c, head+"\r\n\r\n")
 	line, err := c.br.ReadString('\n')
-	must(t, err)
+	testutil.Must(t, err)
 	if line != "HTTP/1.1 100 Continue\r\n" {
 		t.Fatalf("got %q before the body", line)
 	}
@@ -309,7 +310,7 @@ func TestBrokenUploads(t *testing.T) {
 
 		c := f.dial() // stops sending
 		_, err := io.WriteString(c, wire[:len(wire)-10])
-		must(t, err)
+		testutil.Must(t, err)
 		if size > 8<<10 { // for smaller bodies, the timeout for the header still applies
 			a := c.read("PUT")
 			if a.status != 400 || a.code() != "RequestTimeout" || !a.close {
@@ -320,7 +321,7 @@ func TestBrokenUploads(t *testing.T) {
 
 		c = f.dial() // disconnects
 		_, err = io.WriteString(c, wire[:len(wire)-10])
-		must(t, err)
+		testutil.Must(t, err)
 		c.Close()
 	}
 	time.Sleep(100 * time.Millisecond)
@@ -343,9 +344,9 @@ func TestBrokenDownloads(t *testing.T) {
 		r := newRequest("GET", "/bkt/big", "")
 		r.sign(f.addr, testKeyID, testSecret)
 		_, err := io.WriteString(c, r.wire())
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = io.ReadFull(c, make([]byte, 100_000))
-		must(t, err)
+		testutil.Must(t, err)
 		c.Close()
 	}
 	// If a client disconnects, this must not count as an error of the server.
@@ -383,7 +384,7 @@ func TestBrokenRequests(t *testing.T) {
 	} {
 		conn := f.dial()
 		_, err := io.WriteString(conn, c.send)
-		must(t, err)
+		testutil.Must(t, err)
 		a := conn.read("GET")
 		if a.code() != c.code || a.header.Get("x-amz-request-id") == "" || a.header.Get("Date") == "" {
 			t.Errorf("%s: got %d %s %v", name, a.status, a.body, a.header)
@@ -504,13 +505,13 @@ func TestStalledReader(t *testing.T) {
 		t.Fatal(a.body)
 	}
 	c := f.dial()
-	must(t, c.Conn.(*net.TCPConn).SetReadBuffer(64<<10)) // otherwise the kernel would buffer the whole response
+	testutil.Must(t, c.Conn.(*net.TCPConn).SetReadBuffer(64<<10)) // otherwise the kernel would buffer the whole response
 	r := newRequest("GET", "/bkt/big", "")
 	r.sign(f.addr, testKeyID, testSecret)
 	_, err := io.WriteString(c, r.wire())
-	must(t, err)
+	testutil.Must(t, err)
 	head, err := c.br.ReadString('\n')
-	must(t, err)
+	testutil.Must(t, err)
 	if !strings.Contains(head, "200") {
 		t.Fatal(head)
 	}
@@ -540,9 +541,9 @@ func TestPlainChunks(t *testing.T) {
 		r.body = "5\r\nhello\r\n0\r\n\r\n"
 		conn := f.dial()
 		_, err := io.WriteString(conn, r.wire())
-		must(t, err)
+		testutil.Must(t, err)
 		a := conn.read("PUT")
-		must(t, conn.Close())
+		testutil.Must(t, conn.Close())
 		got := strings.TrimRight(fmt.Sprintf("%d %s %s", a.status, a.code(), element(a.body, "Header")), " ")
 		if got != strings.TrimRight(c.want, " ") {
 			t.Errorf("%s: %s, want %s", target, got, c.want)
@@ -563,7 +564,7 @@ func TestWrongLengthCloses(t *testing.T) {
 	c := f.dial()
 	defer c.Close()
 	_, err := io.WriteString(c, r.wire())
-	must(t, err)
+	testutil.Must(t, err)
 	if a := c.read("PUT"); a.status != 400 || a.code() != "BadDigest" {
 		t.Errorf("%d %s %v", a.status, a.body, a.header)
 	}

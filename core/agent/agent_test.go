@@ -22,6 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/network"
 	"github.com/aureole-cloud/aureole/hypervisor"
 	"github.com/aureole-cloud/aureole/hypervisor/memory"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
@@ -90,19 +91,19 @@ func newHost(t *testing.T, parallel int) *host {
 	h := &host{T: t}
 	ctx := t.Context()
 	store, err := local.Open(local.Default(t.TempDir()))
-	h.must(err)
+	testutil.Must(h, err)
 	t.Cleanup(func() { store.Close() })
 	sealer, err := iam.NewSealer(make([]byte, 32))
-	h.must(err)
+	testutil.Must(h, err)
 	people, err := iam.Open(ctx, iam.Config{Store: store, Sealer: sealer})
-	h.must(err)
+	testutil.Must(h, err)
 	t.Cleanup(people.Close)
 	_, root := people.Root()
 	h.who = root.Principal
 	nets, err := network.Open(ctx, network.Config{Store: store, Region: "us-east-1", Limits: network.DefaultLimits(),
 		Zones:      []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}},
 		PublicPool: []netip.Prefix{netip.MustParsePrefix("100.65.0.0/16")}})
-	h.must(err)
+	testutil.Must(h, err)
 	t.Cleanup(nets.Close)
 	h.compute, err = controlplane.Open(ctx, controlplane.Config{
 		Store: store, Network: nets, IAM: people, Objects: noObjects{}, Scratch: t.TempDir(),
@@ -114,7 +115,7 @@ func newHost(t *testing.T, parallel int) *host {
 			return compute.KeyPair{}, errors.New("there are no keys")
 		},
 	})
-	h.must(err)
+	testutil.Must(h, err)
 	t.Cleanup(h.compute.Close)
 	parts := []image.Part{{Name: "kernel", Body: strings.NewReader("kernel")}}
 	img, err := h.compute.Images.AddImage(ctx, h.who.AccountID, image.Spec{Name: "image"}, func() (image.Part, error) {
@@ -125,12 +126,12 @@ func newHost(t *testing.T, parallel int) *host {
 		parts = nil
 		return p, nil
 	})
-	h.must(err)
+	testutil.Must(h, err)
 	h.image = img.ID
 
 	log := slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	driver := memory.NewHost().Driver("host-1")
-	t.Cleanup(func() { h.must(driver.Close()) })
+	t.Cleanup(func() { testutil.Must(h, driver.Close()) })
 	h.driver = &slowStarts{Driver: driver, begun: make(chan string, 100), let: make(chan struct{})}
 	h.config = agent.Config{
 		Host: "host-1", Zones: []string{"us-east-1a"}, Region: "us-east-1", Dir: t.TempDir(), NoGuests: true,
@@ -138,28 +139,21 @@ func newHost(t *testing.T, parallel int) *host {
 		VCPUs: 100, MemoryMiB: 1 << 20, Parallel: parallel,
 	}
 	h.open()
-	t.Cleanup(func() { h.must(h.agent.Close()) })
+	t.Cleanup(func() { testutil.Must(h, h.agent.Close()) })
 	return h
 }
 
 func (h *host) open() {
 	a, err := agent.Open(h.Context(), h.config)
-	h.must(err)
+	testutil.Must(h, err)
 	h.agent = a
-}
-
-func (h *host) must(err error) {
-	h.Helper()
-	if err != nil {
-		h.Fatal(err)
-	}
 }
 
 func (h *host) launch(n int) (ids []string) {
 	h.Helper()
 	res, err := h.compute.Instances.Run(h.Context(), h.who,
 		&compute.RunInput{Image: h.image, Type: "t3.nano", Min: n, Max: n, Interfaces: []compute.InterfaceRequest{{}}})
-	h.must(err)
+	testutil.Must(h, err)
 	for _, i := range res.Instances {
 		ids = append(ids, i.ID)
 	}
@@ -173,7 +167,7 @@ func (h *host) become(want records.State, ids ...string) {
 	for _, id := range ids {
 		for {
 			i, err := h.compute.Instances.Instance(h.Context(), h.who.AccountID, id)
-			h.must(err)
+			testutil.Must(h, err)
 			if i.State == want {
 				break
 			}
@@ -206,27 +200,27 @@ func TestSlowStartsDelayOnlyOtherStarts(t *testing.T) {
 		<-h.driver.begun
 	}
 	_, err := h.compute.Instances.Stop(t.Context(), h.who.AccountID, running[:1], false)
-	h.must(err)
+	testutil.Must(h, err)
 	h.become(records.Stopped, running[0])
 	_, err = h.compute.Instances.Terminate(t.Context(), h.who.AccountID, running[1:])
-	h.must(err)
+	testutil.Must(h, err)
 	h.become(records.Terminated, running[1])
 	for range len(h.driver.begun) {
 		t.Errorf("%s comes up beside %d others", <-h.driver.begun, parallel)
 	}
 	first, last := slow[:len(slow)-2], slow[len(slow)-2:]
 	_, err = h.compute.Instances.Terminate(t.Context(), h.who.AccountID, last)
-	h.must(err)
+	testutil.Must(h, err)
 
 	close(h.driver.let)
 	h.become(records.Terminated, last...)
 	h.become(records.Running, first...)
 	rest := slices.Concat(first, beside, running[:1])
 	_, err = h.compute.Instances.Terminate(t.Context(), h.who.AccountID, rest)
-	h.must(err)
+	testutil.Must(h, err)
 	h.become(records.Terminated, rest...)
 	left, err := h.driver.List(t.Context())
-	h.must(err)
+	testutil.Must(h, err)
 	if len(left) > 0 {
 		t.Errorf("machines are left: %v", left)
 	}
@@ -244,7 +238,7 @@ func TestPendingInstanceShowsWhyItIsDelayed(t *testing.T) {
 		id := h.launch(1)[0]
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
 			i, err := h.compute.Instances.Instance(t.Context(), h.who.AccountID, id)
-			h.must(err)
+			testutil.Must(h, err)
 			if i.Reason.Message == want && i.State == records.Pending {
 				break
 			}
@@ -259,7 +253,7 @@ func TestPendingInstanceShowsWhyItIsDelayed(t *testing.T) {
 			t.Errorf("it runs and gives the reason %+v, %v", i.Reason, err)
 		}
 		_, err := h.compute.Instances.Terminate(t.Context(), h.who.AccountID, []string{id})
-		h.must(err)
+		testutil.Must(h, err)
 		h.become(records.Terminated, id)
 	}
 }
@@ -275,17 +269,17 @@ func TestInstancesRestartAfterAnInterruptedHostBoot(t *testing.T) {
 	h, ctx := newHost(t, 1), t.Context()
 	id := h.launch(1)[0]
 	h.become(records.Running, id)
-	h.must(errors.Join(h.agent.Close(), h.driver.Destroy(ctx, id), h.driver.Undefine(ctx, id),
+	testutil.Must(h, errors.Join(h.agent.Close(), h.driver.Destroy(ctx, id), h.driver.Undefine(ctx, id),
 		h.compute.Hosting.HostBooted(ctx, "host-1", "earlier")))
 	h.driver.set(true)
 	h.open()
 	<-h.driver.begun
-	h.must(h.agent.Close())
+	testutil.Must(h, h.agent.Close())
 	h.driver.set(false)
 	h.open()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
 		stored, err := h.compute.Hosting.Host(ctx, "host-1")
-		h.must(err)
+		testutil.Must(h, err)
 		m, err := h.driver.Get(ctx, id)
 		if m.State == hypervisor.StateRunning && stored.BootID != "earlier" {
 			break
@@ -295,6 +289,6 @@ func TestInstancesRestartAfterAnInterruptedHostBoot(t *testing.T) {
 		}
 	}
 	_, err := h.compute.Instances.Terminate(ctx, h.who.AccountID, []string{id})
-	h.must(err)
+	testutil.Must(h, err)
 	h.become(records.Terminated, id)
 }

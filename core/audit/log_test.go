@@ -12,43 +12,37 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/audit"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 func TestLogKeepsTheNewestRecordsWithinItsSize(t *testing.T) {
 	const size, count = 32 << 10, 300
 	dir := t.TempDir()
 	l, err := audit.Open(dir, size)
-	must(t, err)
+	testutil.Must(t, err)
 	for i := range count {
-		must(t, l.Append(&audit.Record{Account: "1", ID: strconv.Itoa(i)}))
+		testutil.Must(t, l.Append(&audit.Record{Account: "1", ID: strconv.Itoa(i)}))
 	}
-	must(t, l.Close())
+	testutil.Must(t, l.Close())
 	files, err := filepath.Glob(filepath.Join(dir, "1", "*"))
-	must(t, err)
+	testutil.Must(t, err)
 	total := 0
 	for _, name := range files { // as if a power cut had torn the last line of each
 		data, err := os.ReadFile(name)
-		must(t, err)
-		must(t, os.WriteFile(name, append(data, `{"recipientAccountId":"1","eve`...), 0o600))
+		testutil.Must(t, err)
+		testutil.Must(t, os.WriteFile(name, append(data, `{"recipientAccountId":"1","eve`...), 0o600))
 		total += len(data)
 	}
 	if total > size+500 || total < size/2 {
 		t.Errorf("%d bytes in files", total)
 	}
 	l, err = audit.Open(dir, size)
-	must(t, err)
+	testutil.Must(t, err)
 	defer l.Close()
-	must(t, l.Append(&audit.Record{Account: "1", ID: strconv.Itoa(count)}))
-	must(t, l.Append(&audit.Record{Account: "2", Request: map[string]string{"recipientAccountId": "1"}}))
+	testutil.Must(t, l.Append(&audit.Record{Account: "1", ID: strconv.Itoa(count)}))
+	testutil.Must(t, l.Append(&audit.Record{Account: "2", Request: map[string]string{"recipientAccountId": "1"}}))
 	want := count
-	must(t, l.Backward("1", audit.Position{}, func(r *audit.Record, _ []byte, _ audit.Position) bool {
+	testutil.Must(t, l.Backward("1", audit.Position{}, func(r *audit.Record, _ []byte, _ audit.Position) bool {
 		if r.ID != strconv.Itoa(want) {
 			t.Fatalf("record %q, want %d", r.ID, want)
 		}
@@ -65,8 +59,8 @@ func TestDeliveryGoesOnWhereItFailed(t *testing.T) {
 	var names []string
 	for i, result := range []error{nil, io.ErrClosedPipe, nil} {
 		l, err := audit.Open(dir, 1<<20)
-		must(t, err)
-		must(t, l.Append(&audit.Record{Account: "1", ID: strconv.Itoa(i)}))
+		testutil.Must(t, err)
+		testutil.Must(t, l.Append(&audit.Record{Account: "1", ID: strconv.Itoa(i)}))
 		err = l.Deliver(t.Context(), func(_ context.Context, key string, _ []byte) error {
 			names = append(names, key[strings.LastIndexByte(key, '_')+1:])
 			return result
@@ -74,7 +68,7 @@ func TestDeliveryGoesOnWhereItFailed(t *testing.T) {
 		if !errors.Is(err, result) {
 			t.Errorf("delivery %d: %v", i, err)
 		}
-		must(t, l.Close())
+		testutil.Must(t, l.Close())
 	}
 	if got := strings.Join(names, " "); got != "0.json.gz 1.json.gz 1.json.gz 2.json.gz" {
 		t.Errorf("objects: %s", got)
@@ -85,19 +79,19 @@ func TestDeliveryGoesOnWhereItFailed(t *testing.T) {
 func TestBusyAccountPushesOutOnlyItsOwnRecords(t *testing.T) {
 	const quiet, many = 20, 1000
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "0000000000007.jsonl"), []byte(`{"recipientAccountId":"1"}`+"\n"), 0o600))
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "0000000000007.jsonl"), []byte(`{"recipientAccountId":"1"}`+"\n"), 0o600))
 	for run := 1; run <= 2; run++ {
 		l, err := audit.Open(dir, 64<<10)
-		must(t, err)
+		testutil.Must(t, err)
 		for i := range 2 * quiet {
-			must(t, l.Append(&audit.Record{Account: strconv.Itoa(1 + i%quiet)}))
+			testutil.Must(t, l.Append(&audit.Record{Account: strconv.Itoa(1 + i%quiet)}))
 		}
 		for range many {
-			must(t, l.Append(&audit.Record{Account: "0"}))
+			testutil.Must(t, l.Append(&audit.Record{Account: "0"}))
 		}
 		left := make([]int, 1+quiet)
 		for i := range left {
-			must(t, l.Backward(strconv.Itoa(i), audit.Position{}, func(*audit.Record, []byte, audit.Position) bool {
+			testutil.Must(t, l.Backward(strconv.Itoa(i), audit.Position{}, func(*audit.Record, []byte, audit.Position) bool {
 				left[i]++
 				return true
 			}))
@@ -106,6 +100,6 @@ func TestBusyAccountPushesOutOnlyItsOwnRecords(t *testing.T) {
 			slices.Max(left[2:]) != 2*run {
 			t.Errorf("run %d: records by account: %v", run, left)
 		}
-		must(t, l.Close())
+		testutil.Must(t, l.Close())
 	}
 }

@@ -12,14 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
-
-func noError(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // openHosts returns a cloud with three hosts, each with capacity for some instances.
 func openHosts(t testing.TB, places int64) *cloud {
@@ -28,7 +22,7 @@ func openHosts(t testing.TB, places int64) *cloud {
 		_, err := c.services.Hosting.SetHost(t.Context(),
 			records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"}, Architecture: "x86_64",
 				Hypervisor: "test", State: records.HostUp, VCPUs: 2 * places, MemoryMiB: 1 << 20})
-		noError(t, err)
+		testutil.Must(t, err)
 	}
 	return c
 }
@@ -44,7 +38,7 @@ func TestPlacementGroupsUnderRaces(t *testing.T) {
 	} {
 		c := openHosts(t, 20)
 		_, err := c.CreatePlacementGroup(t.Context(), c.who.AccountID, want.group, nil)
-		noError(t, err)
+		testutil.Must(t, err)
 		var work sync.WaitGroup
 		for range 6 {
 			work.Go(func() {
@@ -57,7 +51,7 @@ func TestPlacementGroupsUnderRaces(t *testing.T) {
 		}
 		work.Wait()
 		all, err := c.Instances(t.Context(), c.who.AccountID)
-		noError(t, err)
+		testutil.Must(t, err)
 		partitions := map[string]int{}
 		for _, i := range all {
 			if p, ok := partitions[i.Host]; ok && p != i.Placement.Partition {
@@ -77,12 +71,12 @@ func TestHostLeaseDoesNotEndEarly(t *testing.T) {
 		c, ctx := openHosts(t, 1), t.Context()
 		get := func() *records.HostUsage {
 			h, err := c.services.Hosting.Host(ctx, host)
-			noError(t, err)
+			testutil.Must(t, err)
 			return h
 		}
 		before, began := get(), time.Now()
-		noError(t, c.services.Hosting.RenewLease(ctx, host, 7*time.Second, true))
-		noError(t, c.services.Hosting.RenewLease(ctx, host, time.Millisecond, false)) // a restart with another setting
+		testutil.Must(t, c.services.Hosting.RenewLease(ctx, host, 7*time.Second, true))
+		testutil.Must(t, c.services.Hosting.RenewLease(ctx, host, time.Millisecond, false)) // a restart with another setting
 		for ; !get().Expired; time.Sleep(50 * time.Millisecond) {
 			if time.Since(began) > 2*time.Minute {
 				t.Fatal("the lease does not end")
@@ -92,15 +86,15 @@ func TestHostLeaseDoesNotEndEarly(t *testing.T) {
 			t.Errorf("the lease ended after %v", time.Since(began))
 		}
 		expired := get()
-		noError(t, c.services.Hosting.RenewLease(ctx, host, time.Hour, true))
+		testutil.Must(t, c.services.Hosting.RenewLease(ctx, host, time.Hour, true))
 		_, err := c.services.Hosting.SetHost(ctx, before.Host)
-		noError(t, err)
-		noError(t, c.services.Hosting.SetHostState(ctx, before, ""))
-		noError(t, c.services.Hosting.SetHostState(ctx, expired, ""))
+		testutil.Must(t, err)
+		testutil.Must(t, c.services.Hosting.SetHostState(ctx, before, ""))
+		testutil.Must(t, c.services.Hosting.SetHostState(ctx, expired, ""))
 		if h := get(); h.State != records.HostLost {
 			t.Fatalf("%+v", h)
 		}
-		if noError(t, c.services.Hosting.SetHostState(ctx, get(), "")); get().State != records.HostUp {
+		if testutil.Must(t, c.services.Hosting.SetHostState(ctx, get(), "")); get().State != records.HostUp {
 			t.Fatalf("%+v", get())
 		}
 	})
@@ -112,11 +106,11 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 	c, ctx, random := openHosts(t, 3), t.Context(), rand.New(rand.NewPCG(1, 1))
 	account := c.who.AccountID
 	_, err := c.CreatePlacementGroup(ctx, account, records.PlacementGroup{Name: "g", Strategy: "cluster"}, nil)
-	noError(t, err)
+	testutil.Must(t, err)
 	in := c.input(6, 6)
 	in.Placement.Name = "g"
 	res, err := c.Run(ctx, c.who, in)
-	noError(t, err)
+	testutil.Must(t, err)
 	report := func(i *records.Instance, seen records.ObservationKind) error {
 		return c.services.Hosting.Report(ctx, account, i.ID,
 			records.Observation{Kind: seen, Boot: i.Boot, Host: i.Host})
@@ -146,22 +140,22 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 		case 5:
 			err = c.services.Hosting.FailMove(ctx, i, "no")
 		case 6:
-			noError(t, c.services.Hosting.DrainHost(ctx, h, true))
+			testutil.Must(t, c.services.Hosting.DrainHost(ctx, h, true))
 			_, err = c.services.Hosting.ReconcileHost(ctx, h)
 		default:
 			err = c.services.Hosting.CordonHost(ctx, h, false)
 		}
 		if r := errs.ReasonOf(err); r != records.NoCapacity && r != records.IncorrectState {
-			noError(t, err)
+			testutil.Must(t, err)
 		}
 	}
 	for _, i := range res.Instances {
 		_, err := c.Terminate(ctx, account, []string{i.ID})
-		noError(t, err)
-		noError(t, c.services.Hosting.Report(ctx, account, i.ID, records.Observation{Kind: records.ObservedGone}))
+		testutil.Must(t, err)
+		testutil.Must(t, c.services.Hosting.Report(ctx, account, i.ID, records.Observation{Kind: records.ObservedGone}))
 	}
 	hosts, err := c.services.Hosting.Hosts(ctx)
-	noError(t, err)
+	testutil.Must(t, err)
 	for _, h := range hosts {
 		if bound, err := c.services.Hosting.InstancesOn(ctx, h.ID); err != nil || len(bound) > 0 || h.UsedVCPUs != 0 ||
 			h.UsedMiB != 0 {
@@ -169,10 +163,10 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 		}
 	}
 	groups, err := c.PlacementGroups(ctx, account)
-	if noError(t, err); len(groups[0].Places) > 0 || moves < 5 {
+	if testutil.Must(t, err); len(groups[0].Places) > 0 || moves < 5 {
 		t.Errorf("after %d moves: %+v", moves, groups[0])
 	}
-	noError(t, c.DeletePlacementGroup(ctx, account, "g"))
+	testutil.Must(t, c.DeletePlacementGroup(ctx, account, "g"))
 }
 
 // BenchmarkSchedule places and commits 5,000 instances, 20 a call, on a store of one machine. No agents run.
@@ -186,20 +180,20 @@ func BenchmarkSchedule(b *testing.B) {
 					_, err := c.services.Hosting.SetHost(b.Context(),
 						records.Host{ID: fmt.Sprint("host-", n+1), Zones: []string{"us-east-1a"},
 							Architecture: "x86_64", State: records.HostUp, VCPUs: 1 << 20, MemoryMiB: 1 << 30})
-					noError(b, err)
+					testutil.Must(b, err)
 				}
 				in := c.input(20, 20)
 				block := netip.MustParsePrefix("10.0.0.0/16")
 				vpc, err := c.nets.CreateVPC(b.Context(), c.who.AccountID, network.VPCSpec{CIDR: block})
-				noError(b, err)
+				testutil.Must(b, err)
 				subnet, err := c.nets.CreateSubnet(b.Context(), c.who.AccountID,
 					network.SubnetSpec{VPC: vpc.ID, CIDR: block})
-				noError(b, err)
+				testutil.Must(b, err)
 				in.Interfaces[0].Subnet = subnet.ID
 				b.StartTimer()
 				for range 250 {
 					_, err := c.Run(b.Context(), c.who, in)
-					noError(b, err)
+					testutil.Must(b, err)
 				}
 			}
 			b.ReportMetric(float64(5000*b.N)/b.Elapsed().Seconds(), "instances/s")

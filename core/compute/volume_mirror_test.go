@@ -9,16 +9,17 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/records"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // mirrorRoot reports what a host does for the copy of an instance's root volume.
 func (c *cloud) mirrorRoot(t *testing.T, i *records.Instance) *records.Volume {
 	t.Helper()
 	v, err := c.Volume(t.Context(), i.Account, i.Disks[0].Volume)
-	noError(t, err)
+	testutil.Must(t, err)
 	v, err = c.services.Hosting.PlaceVolume(t.Context(), v)
-	if noError(t, err); v.MirrorHost != "" {
-		noError(t, c.services.Hosting.MarkMirrorInSync(t.Context(), v))
+	if testutil.Must(t, err); v.MirrorHost != "" {
+		testutil.Must(t, c.services.Hosting.MarkMirrorInSync(t.Context(), v))
 	}
 	return v
 }
@@ -27,12 +28,12 @@ func (c *cloud) mirrorRoot(t *testing.T, i *records.Instance) *records.Volume {
 func TestMirrorIsEitherStaleOrPromoted(t *testing.T) {
 	c, ctx := openHosts(t, 3), t.Context()
 	account := c.who.AccountID
-	noError(t, c.ChangeSettings(ctx, account, func(s *records.Settings) { s.Mirror = true }))
+	testutil.Must(t, c.ChangeSettings(ctx, account, func(s *records.Settings) { s.Mirror = true }))
 	launch := func(tagged tags.Set) *records.Volume {
 		in := c.input(1, 1)
 		in.VolumeTags = tagged
 		res, err := c.Run(ctx, c.who, in)
-		noError(t, err)
+		testutil.Must(t, err)
 		return c.mirrorRoot(t, res.Instances[0])
 	}
 	refused := func(what string, err error) {
@@ -45,14 +46,14 @@ func TestMirrorIsEitherStaleOrPromoted(t *testing.T) {
 	}
 
 	v := launch(nil)
-	noError(t, c.services.Hosting.MarkMirrorStale(ctx, v))
-	noError(t, c.services.Hosting.VolumeCreated(ctx, v, "lost"))
+	testutil.Must(t, c.services.Hosting.MarkMirrorStale(ctx, v))
+	testutil.Must(t, c.services.Hosting.VolumeCreated(ctx, v, "lost"))
 	if now := c.volumes(t)[v.ID]; now.Host != v.Host || now.State() != "error" {
 		t.Errorf("with a stale mirror: %+v", now.Volume)
 	}
 
 	v = launch(nil)
-	noError(t, c.services.Hosting.VolumeCreated(ctx, v, "lost"))
+	testutil.Must(t, c.services.Hosting.VolumeCreated(ctx, v, "lost"))
 	refused("the former host goes on alone", c.services.Hosting.MarkMirrorStale(ctx, v))
 	refused("the former host says in sync", c.services.Hosting.MarkMirrorInSync(ctx, v))
 	if now := c.volumes(t)[v.ID]; now.Host != v.MirrorHost || now.Protected() || now.Error != "" {
@@ -60,9 +61,9 @@ func TestMirrorIsEitherStaleOrPromoted(t *testing.T) {
 	}
 
 	v = launch(nil)
-	noError(t, c.services.Hosting.DrainHost(ctx, v.MirrorHost, false))
+	testutil.Must(t, c.services.Hosting.DrainHost(ctx, v.MirrorHost, false))
 	_, err := c.services.Hosting.PlaceVolume(ctx, v)
-	noError(t, err)
+	testutil.Must(t, err)
 	refused("in sync with the former mirror", c.services.Hosting.MarkMirrorInSync(ctx, v))
 	if left, err := c.services.Hosting.ObsoleteVolumes(ctx, v.MirrorHost); err != nil || left[v.ID] == 0 {
 		t.Errorf("the former mirror is not told: %v, %v", left, err)
@@ -75,18 +76,18 @@ func TestRecoveryNeedsCapacity(t *testing.T) {
 	in := c.input(1, 1)
 	in.VolumeTags = tags.Set{{Key: compute.MirrorTag, Value: "true"}}
 	res, err := c.Run(ctx, c.who, in)
-	noError(t, err)
+	testutil.Must(t, err)
 	i := res.Instances[0]
 	second := c.mirrorRoot(t, i).MirrorHost
-	noError(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
+	testutil.Must(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
 		records.Observation{Kind: records.ObservedFenced, Boot: i.Boot}))
 	bound, err := c.services.Hosting.InstancesOn(ctx, i.Host)
-	noError(t, err)
+	testutil.Must(t, err)
 	if to, err := c.services.Hosting.RecoveryHosts(ctx, bound); err != nil || to[i.ID] != second {
 		t.Errorf("with room: %v, %v", to, err)
 	}
 	_, err = c.Run(ctx, c.who, c.input(2, 2))
-	noError(t, err)
+	testutil.Must(t, err)
 	if to, err := c.services.Hosting.RecoveryHosts(ctx, bound); err != nil || len(to) > 0 {
 		t.Errorf("without room: %v, %v", to, err)
 	}
@@ -99,14 +100,14 @@ func TestStartOnDeadHostMovesToTheMirror(t *testing.T) {
 		in := c.input(1, 1)
 		in.VolumeTags = tags.Set{{Key: compute.MirrorTag, Value: "true"}}
 		res, err := c.Run(ctx, c.who, in)
-		noError(t, err)
+		testutil.Must(t, err)
 		i := res.Instances[0]
 		second := c.mirrorRoot(t, i).MirrorHost
-		noError(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
+		testutil.Must(t, c.services.Hosting.Report(ctx, i.Account, i.ID,
 			records.Observation{Kind: records.ObservedShutdown, Boot: i.Boot}))
-		noError(t, c.services.Hosting.RenewLease(ctx, i.Host, time.Second, true))
+		testutil.Must(t, c.services.Hosting.RenewLease(ctx, i.Host, time.Second, true))
 		_, err = c.Start(ctx, i.Account, []string{i.ID})
-		noError(t, err)
+		testutil.Must(t, err)
 		for end := time.Now().Add(time.Minute); i.Host != second; time.Sleep(50 * time.Millisecond) {
 			if i, err = c.Instance(ctx, i.Account, i.ID); err != nil || time.Now().After(end) {
 				t.Fatalf("%+v, %v", i, err)

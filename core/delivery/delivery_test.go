@@ -21,6 +21,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/delivery"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -37,26 +38,19 @@ var ctx = context.Background()
 // account is whose targets most tests are about: all that name none are given to it.
 const account = "123456789012"
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T) (*delivery.Targets, *delivery.Publisher, kv.Store) {
 	t.Helper()
 	c := local.Default("kv")
 	c.FS, c.Shards, c.CacheBytes, c.MemTableBytes, c.ReserveBytes = vfs.NewMem(), 2, 8<<20, 4<<20, 0
 	store, err := local.Open(c)
-	must(t, err)
+	testutil.Must(t, err)
 	sealer, err := iam.NewSealer(bytes.Repeat([]byte{1}, 32))
-	must(t, err)
+	testutil.Must(t, err)
 	ts := delivery.NewTargets(store, sealer, account)
 	p := delivery.NewPublisher(ts)
 	t.Cleanup(func() {
 		p.Close()
-		must(t, store.Close())
+		testutil.Must(t, store.Close())
 	})
 	return ts, p, store
 }
@@ -64,8 +58,8 @@ func open(t *testing.T) (*delivery.Targets, *delivery.Publisher, kv.Store) {
 func TestTargets(t *testing.T) {
 	ts, p, store := open(t)
 	secret := "very secret secret"
-	must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "queue", Kind: delivery.SQS, URL: "http://sqs.example/1/queue", AccessKey: "AK", Secret: iam.NewSecret(secret)}))
-	must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: "https://hook.example/x"}))
+	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "queue", Kind: delivery.SQS, URL: "http://sqs.example/1/queue", AccessKey: "AK", Secret: iam.NewSecret(secret)}))
+	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: "https://hook.example/x"}))
 	got, err := ts.Get(ctx, "queue")
 	if err != nil || got.Secret.Reveal() != secret || got.AccessKey != "AK" || got.Created.IsZero() {
 		t.Errorf("%+v %v", got, err)
@@ -78,19 +72,19 @@ func TestTargets(t *testing.T) {
 		t.Error("a target prints its secret")
 	}
 	view, err := store.View(ctx, kv.Control)
-	must(t, err)
+	testutil.Must(t, err)
 	it := view.Scan(kv.ScanOptions{Lower: []byte("rm."), Upper: keys.PrefixEnd([]byte("rm."))})
 	for ok := it.First(); ok; ok = it.Next() {
 		if bytes.Contains(it.Value(), []byte(secret)) {
 			t.Error("the secret is stored as it is")
 		}
 	}
-	must(t, it.Close())
-	must(t, view.Close())
+	testutil.Must(t, it.Close())
+	testutil.Must(t, view.Close())
 	for _, arn := range []string{"arn:aureole:sqs:::queue", "arn:aws:sqs:us-east-1:123456789012:queue", "arn:aws:lambda:us-east-1:123456789012:function:hook"} {
-		must(t, p.Find(ctx, account, arn))
+		testutil.Must(t, p.Find(ctx, account, arn))
 	}
-	must(t, ts.Delete(ctx, "queue"))
+	testutil.Must(t, ts.Delete(ctx, "queue"))
 	for _, err := range []error{ts.Delete(ctx, "queue"), p.Find(ctx, account, "arn:aureole:sqs:::queue"), p.Publish(ctx, account, "arn:aureole:sqs:::queue", nil)} {
 		if errs.KindOf(err) != errs.NotFound {
 			t.Errorf("of a target that is gone: %v", err)
@@ -128,8 +122,8 @@ func TestWebhook(t *testing.T) {
 		w.WriteHeader(status)
 	}))
 	defer hook.Close()
-	must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL + "/events", Secret: iam.NewSecret("token")}))
-	must(t, p.Publish(ctx, account, "arn:aureole:webhook:::hook", []byte(`{"a":1}`)))
+	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL + "/events", Secret: iam.NewSecret("token")}))
+	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:webhook:::hook", []byte(`{"a":1}`)))
 	if len(got) != 1 || got[0] != `POST /events application/json Bearer token {"a":1}` {
 		t.Errorf("%q", got)
 	}
@@ -146,21 +140,21 @@ func TestWebhook(t *testing.T) {
 func TestNATS(t *testing.T) {
 	ts, p, _ := open(t)
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true, Username: "u", Password: "p"})
-	must(t, err)
+	testutil.Must(t, err)
 	go srv.Start()
 	if !srv.ReadyForConnections(10 * time.Second) {
 		t.Fatal("the NATS server does not start")
 	}
 	defer func() { srv.Shutdown(); srv.WaitForShutdown() }()
 	conn, err := nats.Connect(srv.ClientURL(), nats.UserInfo("u", "p"))
-	must(t, err)
+	testutil.Must(t, err)
 	defer conn.Close()
 	sub, err := conn.SubscribeSync("s3.events")
-	must(t, err)
-	must(t, conn.Flush())
+	testutil.Must(t, err)
+	testutil.Must(t, conn.Flush())
 	target := delivery.Target{Accounts: []string{account}, Name: "bus", Kind: delivery.NATS, URL: srv.ClientURL(), Subject: "s3.events", AccessKey: "u", Secret: iam.NewSecret("p")}
-	must(t, ts.Put(ctx, target))
-	must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("one")))
+	testutil.Must(t, ts.Put(ctx, target))
+	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("one")))
 	m, err := sub.NextMsg(5 * time.Second)
 	if err != nil || string(m.Data) != "one" {
 		t.Fatalf("%v %v", m, err)
@@ -168,22 +162,22 @@ func TestNATS(t *testing.T) {
 
 	// A stream has to confirm.
 	target.Stream, target.Subject = true, "kept.events"
-	must(t, ts.Put(ctx, target))
+	testutil.Must(t, ts.Put(ctx, target))
 	soon, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	if err := p.Publish(soon, account, "arn:aureole:nats:::bus", []byte("lost")); err == nil {
 		t.Error("no failure without a stream")
 	}
 	js, err := jetstream.New(conn)
-	must(t, err)
+	testutil.Must(t, err)
 	stream, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "kept", Subjects: []string{"kept.>"}})
-	must(t, err)
-	must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("two")))
+	testutil.Must(t, err)
+	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("two")))
 	if kept, err := stream.GetLastMsgForSubject(ctx, "kept.events"); err != nil || string(kept.Data) != "two" {
 		t.Errorf("%v %v", kept, err)
 	}
 	target.Secret = iam.NewSecret("wrong")
-	must(t, ts.Put(ctx, target))
+	testutil.Must(t, ts.Put(ctx, target))
 	if err := p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("x")); err == nil {
 		t.Error("no failure with a wrong password")
 	}
@@ -207,8 +201,8 @@ func TestSQS(t *testing.T) {
 	}))
 	defer queue.Close()
 	url := queue.URL + "/123456789012/events"
-	must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "q", Kind: delivery.SQS, URL: url, AccessKey: "AK", Secret: iam.NewSecret("s")}))
-	must(t, p.Publish(ctx, account, "arn:aws:sqs:us-east-1:123456789012:q", []byte("message")))
+	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "q", Kind: delivery.SQS, URL: url, AccessKey: "AK", Secret: iam.NewSecret("s")}))
+	testutil.Must(t, p.Publish(ctx, account, "arn:aws:sqs:us-east-1:123456789012:q", []byte("message")))
 	if len(seen) != 1 || seen[0] != "AmazonSQS.SendMessage "+url+" message" {
 		t.Errorf("%q", seen)
 	}

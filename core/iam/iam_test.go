@@ -19,6 +19,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
@@ -305,7 +306,7 @@ func TestChangesAreFollowed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { got, err := b.Secret(ctx, key.ID); return err == nil && got.Secret == key.Secret })
+	testutil.Eventually(t, "the change takes effect", func() bool { got, err := b.Secret(ctx, key.ID); return err == nil && got.Secret == key.Secret })
 	// b decides on what it knows and meets a's changes only at the commit.
 	if _, _, err := b.CreateUser(ctx, "alice", iam.CreateUserOptions{}); errs.ReasonOf(err) != iam.EntityAlreadyExists {
 		t.Errorf("same name: %v", err)
@@ -313,16 +314,7 @@ func TestChangesAreFollowed(t *testing.T) {
 	if err := deleteUser(ctx, b, "alice"); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, func() bool { _, err := a.Secret(ctx, key.ID); return err != nil })
-}
-
-func eventually(t *testing.T, ok func() bool) {
-	t.Helper()
-	for !ok() {
-		if t.Context().Err() != nil {
-			t.Fatal("never happened")
-		}
-	}
+	testutil.Eventually(t, "the change takes effect", func() bool { _, err := a.Secret(ctx, key.ID); return err != nil })
 }
 
 // Concurrent creations of one name: one wins, and nothing of the others stays.

@@ -8,14 +8,8 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // TestSessionElsewhere shows that the limits of a session hold on another node, and in work that the server does for it later.
 func TestSessionElsewhere(t *testing.T) {
@@ -24,13 +18,13 @@ func TestSessionElsewhere(t *testing.T) {
 	s := open(t, c.config(t, st))
 	_, root := s.Root()
 	account := root.Principal.AccountID
-	limit := must(s.CreateManagedPolicy(ctx, account, "limit", "", document("Allow", "s3:Get*"), iam.Options{}))
+	limit := testutil.MustGet(s.CreateManagedPolicy(ctx, account, "limit", "", document("Allow", "s3:Get*"), iam.Options{}))(t)
 	other := open(t, c.config(t, st))
-	made := must(s.Sessions.FederationToken(ctx, root.Principal, "guest", 7200, iam.SessionOptions{PolicyARNs: []string{limit.ARN}}, nil))
+	made := testutil.MustGet(s.Sessions.FederationToken(ctx, root.Principal, "guest", 7200, iam.SessionOptions{PolicyARNs: []string{limit.ARN}}, nil))(t)
 	if left := time.Until(made.Expires); left > time.Hour {
 		t.Errorf("a session of the root lasts %v, want at most an hour", left)
 	}
-	p := must(other.Credential(ctx, made.Principal.AccessKeyID, made.SessionToken.Reveal(), time.Now())).Principal
+	p := testutil.MustGet(other.Credential(ctx, made.Principal.AccessKeyID, made.SessionToken.Reveal(), time.Now()))(t).Principal
 	if strings.Contains(p.Lasting(), made.Secret.Reveal()) {
 		t.Error("the stored form of a session has its secret")
 	}
@@ -38,14 +32,14 @@ func TestSessionElsewhere(t *testing.T) {
 		return other.Authorize(ctx, iam.Request{Principal: p, Action: action, Resource: "arn:aws:s3:::b/k"}) == nil
 	}
 	for name, p := range map[string]iam.Principal{
-		"token": p, "reference": must(other.Principal(ctx, p.Ref())), "name": must(other.LastingPrincipal(ctx, p.Lasting())),
+		"token": p, "reference": testutil.MustGet(other.Principal(ctx, p.Ref()))(t), "name": testutil.MustGet(other.LastingPrincipal(ctx, p.Lasting()))(t),
 	} {
 		if get, put := may(p, "s3:GetObject"), may(p, "s3:PutObject"); !get || put {
 			t.Errorf("by its %s the session may get: %t, put: %t; want only get", name, get, put)
 		}
 	}
-	must(s.CreatePolicyVersion(ctx, account, limit.ARN, document("Allow", "ec2:*"), true))
-	eventually(t, func() bool { return !may(p, "s3:GetObject") })
+	testutil.MustGet(s.CreatePolicyVersion(ctx, account, limit.ARN, document("Allow", "ec2:*"), true))(t)
+	testutil.Eventually(t, "the change takes effect", func() bool { return !may(p, "s3:GetObject") })
 }
 
 func TestLastUseSurvivesRestart(t *testing.T) {
@@ -79,7 +73,7 @@ func TestServiceRoles(t *testing.T) {
 		{ec2 + `,"Condition":{"StringEquals":{"aws:SourceAccount":"222222222222"}}`, own, iam.AccessDenied},
 	} {
 		text := `{"Statement":{"Effect":"Allow","Action":"sts:AssumeRole","Principal":` + tc.trusted + "}}"
-		role := must(s.CreateRole(ctx, own, fmt.Sprint("r", i), []byte(text), iam.RoleOptions{}))
+		role := testutil.MustGet(s.CreateRole(ctx, own, fmt.Sprint("r", i), []byte(text), iam.RoleOptions{}))(t)
 		_, err := s.AssumeServiceRole(ctx, iam.ServiceRole{Service: "ec2.amazonaws.com", Account: tc.account, Role: role.ARN, Session: "i-1"})
 		if errs.ReasonOf(err) != tc.want || (err == nil) != (tc.want == "") {
 			t.Errorf("EC2 of %s assumes a role for %s: got %v, want %q", tc.account, tc.trusted, err, tc.want)

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
@@ -25,32 +26,25 @@ const (
 
 var ctx = context.Background()
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T, fs vfs.FS, nodeKey byte) (*kms.Service, func()) {
 	t.Helper()
 	c := local.Default("kv")
 	c.FS, c.CacheBytes, c.MemTableBytes, c.ReserveBytes = fs, 8<<20, 4<<20, 0
 	st, err := local.Open(c)
-	must(t, err)
+	testutil.Must(t, err)
 	s := service(t, st, nodeKey)
 	return s, func() {
-		must(t, s.Close())
-		must(t, st.Close())
+		testutil.Must(t, s.Close())
+		testutil.Must(t, st.Close())
 	}
 }
 
 func service(t *testing.T, st kv.Store, nodeKey byte) *kms.Service {
 	t.Helper()
 	sealer, err := iam.NewSealer(bytes.Repeat([]byte{nodeKey}, iam.KeySize))
-	must(t, err)
+	testutil.Must(t, err)
 	s, err := kms.Open(ctx, kms.Config{Store: st, Sealer: sealer})
-	must(t, err)
+	testutil.Must(t, err)
 	return s
 }
 
@@ -58,7 +52,7 @@ func TestNamesOfKeys(t *testing.T) {
 	s, done := open(t, vfs.NewMem(), 1)
 	defer done()
 	k, err := s.CreateKey(ctx, kms.NewKey{Account: account, Alias: "mine", Description: "for tests"})
-	must(t, err)
+	testutil.Must(t, err)
 	if k.ARN != "arn:aws:kms:us-east-1:"+account+":key/"+k.ID || len(k.ID) != 36 || !k.Enabled || k.Managed {
 		t.Errorf("key = %+v", k)
 	}
@@ -85,7 +79,7 @@ func TestNamesOfKeys(t *testing.T) {
 		}
 	}
 	shared, err := s.CreateKey(ctx, kms.NewKey{Account: account, Alias: "everybodys", Shared: true})
-	must(t, err)
+	testutil.Must(t, err)
 	for _, name := range []string{shared.ID, shared.ARN, "alias/everybodys", "everybodys"} {
 		if got, err := s.Resolve(ctx, other, name); err != nil || got.ID != shared.ID || !got.Shared {
 			t.Errorf("Resolve(%s) of a shared key = %+v, %v", name, got, err)
@@ -132,7 +126,7 @@ func TestDataKeysOutliveRotationAndRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	s, done := open(t, fs, 1)
 	k, err := s.CreateKey(ctx, kms.NewKey{Account: account})
-	must(t, err)
+	testutil.Must(t, err)
 	type made struct {
 		key    kms.DataKey
 		sealed []byte
@@ -140,11 +134,11 @@ func TestDataKeysOutliveRotationAndRestart(t *testing.T) {
 	var all []made
 	for i := range 4 {
 		data, sealed, err := s.Generate(ctx, k.ID, []byte("here"))
-		must(t, err)
+		testutil.Must(t, err)
 		all = append(all, made{data, sealed})
 		if i%2 == 0 {
 			_, err = s.RotateKey(ctx, account, k.ID)
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	}
 	done()
@@ -168,7 +162,7 @@ func TestDataKeysOutliveRotationAndRestart(t *testing.T) {
 		t.Error("nothing opens")
 	}
 	_, err = s.SetEnabled(ctx, account, k.ID, false)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err := s.Open(ctx, k.ID, all[0].sealed, []byte("here")); errs.ReasonOf(err) != kms.Disabled {
 		t.Errorf("a disabled key opens: %v", err)
 	}
@@ -176,7 +170,7 @@ func TestDataKeysOutliveRotationAndRestart(t *testing.T) {
 		t.Errorf("a disabled key seals: %v", err)
 	}
 	_, err = s.SetEnabled(ctx, account, k.ID, true)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err := s.Open(ctx, k.ID, all[0].sealed, []byte("here")); err != nil {
 		t.Errorf("an enabled key does not open: %v", err)
 	}
@@ -201,14 +195,14 @@ func TestKeysAreRotatedAndDeletedWhenDue(t *testing.T) {
 	s, done := open(t, vfs.NewMem(), 1)
 	defer done()
 	k, err := s.CreateKey(ctx, kms.NewKey{Account: account, Alias: "mine", Shared: true})
-	must(t, err)
+	testutil.Must(t, err)
 	blob, err := s.Encrypt(ctx, k.ID, []byte("text"), nil)
-	must(t, err)
+	testutil.Must(t, err)
 	after := func(days int) (kms.Key, error) {
-		must(t, s.Maintain(ctx, time.Now().Add(time.Duration(days)*24*time.Hour)))
+		testutil.Must(t, s.Maintain(ctx, time.Now().Add(time.Duration(days)*24*time.Hour)))
 		return s.Resolve(ctx, account, "alias/mine")
 	}
-	must(t, s.SetRotation(ctx, k, 90))
+	testutil.Must(t, s.SetRotation(ctx, k, 90))
 	for _, step := range []struct{ days, versions int }{{89, 1}, {91, 2}, {92, 2}, {182, 3}} {
 		if k, err := after(step.days); err != nil || k.Versions != step.versions {
 			t.Errorf("after %d days: %d versions, %v", step.days, k.Versions, err)
@@ -218,9 +212,9 @@ func TestKeysAreRotatedAndDeletedWhenDue(t *testing.T) {
 		t.Errorf("after rotations: %q, %v", plain, err)
 	}
 	_, err = s.ScheduleDeletion(ctx, k, 7)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = after(6)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err = after(8); errs.ReasonOf(err) != kms.NotFound {
 		t.Errorf("after the waiting period: %v", err)
 	}
@@ -228,5 +222,5 @@ func TestKeysAreRotatedAndDeletedWhenDue(t *testing.T) {
 		t.Errorf("Decrypt with a deleted key: %v", err)
 	}
 	_, err = s.CreateKey(ctx, kms.NewKey{Account: account, Alias: "mine", Shared: true}) // the alias is free again
-	must(t, err)
+	testutil.Must(t, err)
 }

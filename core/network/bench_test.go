@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // crowd makes n interfaces of one group and returns their ids.
@@ -11,7 +12,7 @@ func crowd(b *testing.B, s *Service, n int) []string {
 	b.Helper()
 	var all []string
 	for len(all) < n {
-		must(b, s.inTx(b.Context(), alice, func(tx *Tx) error {
+		testutil.Must(b, s.inTx(b.Context(), alice, func(tx *Tx) error {
 			for range 50 {
 				nic, err := tx.CreateInterface(InterfaceSpec{Attach: &Attach{Instance: ids.New(ids.Instance), DeleteOnTermination: true}, AutoPublic: new(false)})
 				if err != nil {
@@ -40,10 +41,10 @@ func BenchmarkCreateInterface(b *testing.B) {
 	crowd(b, s, 2000)
 	for b.Loop() {
 		instance := ids.New(ids.Instance)
-		must(b, s.inTx(b.Context(), alice, func(tx *Tx) error {
+		testutil.Must(b, s.inTx(b.Context(), alice, func(tx *Tx) error {
 			_, err := tx.CreateInterface(InterfaceSpec{Attach: &Attach{Instance: instance, DeleteOnTermination: true}, AutoPublic: new(false)})
 			return err
 		}))
-		must(b, s.inTx(b.Context(), alice, func(tx *Tx) error { return tx.ReleaseInstance(instance) }))
+		testutil.Must(b, s.inTx(b.Context(), alice, func(tx *Tx) error { return tx.ReleaseInstance(instance) }))
 	}
 }

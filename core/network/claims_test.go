@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // openSmallPool opens a network whose pool has two addresses.
@@ -20,7 +21,7 @@ func openSmallPool(t *testing.T) *Service {
 func claim(t *testing.T, s *Service, host string, nic *Interface) netip.Addr {
 	t.Helper()
 	d, err := s.DesiredFor(t.Context(), host, slices.Values([]string{nic.Attachment.Instance}))
-	must(t, err)
+	testutil.Must(t, err)
 	return d.VPCs[0].Interfaces[0].Addresses[0].Public
 }
 
@@ -35,8 +36,8 @@ func TestAllocationWaitsUntilAllHostsHaveDroppedTheirClaims(t *testing.T) {
 				t.Fatalf("host %s got the public address %v, want %v", host, got, addr)
 			}
 		}
-		must(t, s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(nic.Attachment.Instance) }))
-		must(t, s.DropClaims(ctx, "source", []netip.Addr{addr}))
+		testutil.Must(t, s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(nic.Attachment.Instance) }))
+		testutil.Must(t, s.DropClaims(ctx, "source", []netip.Addr{addr}))
 		audit(t, s)
 		_, err := s.AllocateAddress(ctx, bob, nil)
 		refused(t, err, NoPublicAddress)
@@ -44,7 +45,7 @@ func TestAllocationWaitsUntilAllHostsHaveDroppedTheirClaims(t *testing.T) {
 		var e *ElasticIP
 		go func() { e, err = s.AllocateAddress(ctx, bob, nil) }()
 		synctest.Wait()
-		must(t, s.DropClaims(ctx, "target", s.Claims("target")))
+		testutil.Must(t, s.DropClaims(ctx, "target", s.Claims("target")))
 		synctest.Wait()
 		if err != nil || e.Public != addr {
 			t.Fatalf("an allocation that waited for the last host got %v, %v; want %v", e, err, addr)
@@ -57,15 +58,15 @@ func TestVPCCannotUsePublicAddressInsideItsBlocks(t *testing.T) {
 	s, ctx := openSmallPool(t), t.Context()
 	block := netip.MustParsePrefix("100.65.0.0/24")
 	vpc, err := s.CreateVPC(ctx, alice, VPCSpec{CIDR: block})
-	must(t, err)
+	testutil.Must(t, err)
 	sub, err := s.CreateSubnet(ctx, alice, SubnetSpec{VPC: vpc.ID, CIDR: block})
-	must(t, err)
+	testutil.Must(t, err)
 	gw, err := s.CreateGateway(ctx, alice, nil)
-	must(t, err)
-	must(t, s.AttachGateway(ctx, alice, gw.ID, vpc.ID))
+	testutil.Must(t, err)
+	testutil.Must(t, s.AttachGateway(ctx, alice, gw.ID, vpc.ID))
 	nic := launch(t, s, InterfaceSpec{Subnet: sub.ID})
 	e, err := s.AllocateAddress(ctx, alice, nil)
-	must(t, err)
+	testutil.Must(t, err)
 
 	_, err = s.AssociateAddress(ctx, alice, AssociateSpec{Allocation: e.Allocation, Interface: nic.ID})
 	refused(t, err, InvalidValue)
@@ -77,7 +78,7 @@ func TestVPCCannotUsePublicAddressInsideItsBlocks(t *testing.T) {
 	}), NoPublicAddress)
 
 	// Earlier versions stored such an association.
-	must(t, s.change(ctx, "test", alice, func(tx *Tx) error {
+	testutil.Must(t, s.change(ctx, "test", alice, func(tx *Tx) error {
 		c := read(tx, tx.state().interfaces, nic.ID).edit()
 		c.Addresses[0].Public, c.Addresses[0].Allocation = e.Public, e.Allocation
 		update(tx, tx.state().interfaces, c.ID, c)

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestDefaultVPC(t *testing.T) {
@@ -48,7 +50,7 @@ func TestDefaultVPCRace(t *testing.T) {
 	}
 	wg.Wait()
 	for _, s := range []*Service{a, b} {
-		must(t, s.CatchUp(t.Context()))
+		testutil.Must(t, s.CatchUp(t.Context()))
 		if n := len(s.VPCs(alice)); n != 1 || s.DefaultVPC(alice) == nil {
 			t.Errorf("%d VPCs", n)
 		}
@@ -65,25 +67,25 @@ func TestDefaultVPCIsDeletedAndCreatedAgain(t *testing.T) {
 	refused(t, s.DeleteVPC(ctx, alice, vpc.ID), DependencyViolation)
 	refused(t, s.DeleteVPC(ctx, bob, vpc.ID), "InvalidVpcID.NotFound")
 	for _, sub := range s.Subnets(alice) {
-		must(t, s.DeleteSubnet(ctx, alice, sub.ID))
+		testutil.Must(t, s.DeleteSubnet(ctx, alice, sub.ID))
 	}
 	_, err = s.CreateDefaultSubnet(ctx, alice, "us-east-1c")
 	refused(t, err, InvalidValue)
 	sub, err := s.CreateDefaultSubnet(ctx, alice, "us-east-1b")
-	must(t, err)
+	testutil.Must(t, err)
 	if sub.CIDR.String() != "172.31.0.0/20" || !sub.DefaultForZone {
 		t.Errorf("subnet %+v", sub)
 	}
 	_, err = s.CreateDefaultSubnet(ctx, alice, "us-east-1b")
 	refused(t, err, DefaultSubnetExists)
-	must(t, s.DeleteSubnet(ctx, alice, sub.ID))
+	testutil.Must(t, s.DeleteSubnet(ctx, alice, sub.ID))
 	for _, gw := range s.Gateways(alice) {
-		must(t, s.DetachGateway(ctx, alice, gw.ID, vpc.ID))
-		must(t, s.DeleteGateway(ctx, alice, gw.ID))
+		testutil.Must(t, s.DetachGateway(ctx, alice, gw.ID, vpc.ID))
+		testutil.Must(t, s.DeleteGateway(ctx, alice, gw.ID))
 	}
-	must(t, s.DeleteVPC(ctx, alice, vpc.ID))
+	testutil.Must(t, s.DeleteVPC(ctx, alice, vpc.ID))
 	audit(t, s)
-	must(t, s.Ensure(ctx, alice)) // does not bring it back
+	testutil.Must(t, s.Ensure(ctx, alice)) // does not bring it back
 	if s.DefaultVPC(alice) != nil {
 		t.Fatal("the deleted default VPC is back")
 	}
@@ -92,7 +94,7 @@ func TestDefaultVPCIsDeletedAndCreatedAgain(t *testing.T) {
 	err = s.inTx(ctx, alice, func(tx *Tx) error { _, err := tx.CreateInterface(InterfaceSpec{}); return err })
 	refused(t, err, NoDefaultVPC)
 	again, err := s.CreateDefaultVPC(ctx, alice)
-	must(t, err)
+	testutil.Must(t, err)
 	if again.ID == vpc.ID || len(s.Subnets(alice)) != 2 {
 		t.Errorf("made anew: %+v", again)
 	}
@@ -104,10 +106,10 @@ func TestRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	st := openStore(t, fs)
 	s := openWith(t, config(st))
-	must(t, s.Ensure(t.Context(), alice))
+	testutil.Must(t, s.Ensure(t.Context(), alice))
 	nic := launch(t, s, InterfaceSpec{})
 	s.Close()
-	must(t, st.Close())
+	testutil.Must(t, st.Close())
 
 	again := openStore(t, fs)
 	s = openWith(t, config(again))

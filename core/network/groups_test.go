@@ -7,12 +7,13 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/tags"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func newGroup(t testing.TB, s *Service, name string) *Group {
 	t.Helper()
 	g, err := s.CreateGroup(t.Context(), alice, GroupSpec{Name: name, Description: "made by a test"})
-	must(t, err)
+	testutil.Must(t, err)
 	return g
 }
 
@@ -23,7 +24,7 @@ func tcp(from, to int, cidr string) RuleSpec {
 func TestGroupNames(t *testing.T) {
 	s := open(t)
 	other, err := s.CreateVPC(t.Context(), alice, VPCSpec{CIDR: defaultCIDR()})
-	must(t, err)
+	testutil.Must(t, err)
 	newGroup(t, s, "web")
 	for name, c := range map[string]struct {
 		spec GroupSpec
@@ -64,9 +65,9 @@ func TestRulesRefused(t *testing.T) {
 	s := open(t)
 	g := newGroup(t, s, "web")
 	other, err := s.CreateVPC(t.Context(), alice, VPCSpec{CIDR: defaultCIDR()})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = s.Authorize(t.Context(), alice, g.ID, false, []RuleSpec{tcp(22, 22, "10.0.0.0/8")}, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	n := func(i int) *int { return &i }
 	text := func(s string) *string { return &s }
 	for name, c := range map[string]struct {
@@ -123,7 +124,7 @@ func TestRules(t *testing.T) {
 		t.Fatalf("a new group has the rules %v", web.Rules)
 	}
 	label, err := tags.New([]tags.Tag{{Key: "Name", Value: "pg"}})
-	must(t, err)
+	testutil.Must(t, err)
 	rules, err := s.Authorize(ctx, alice, db.ID, false, []RuleSpec{
 		{Protocol: "TCP", From: new(5432), To: new(5432), Group: web.ID, Description: new("postgres")},
 		{Protocol: "50", From: new(7), To: new(9), IPv4: "10.1.2.3/16"},
@@ -131,7 +132,7 @@ func TestRules(t *testing.T) {
 		{Protocol: "icmp", From: new(8), To: new(-1), GroupName: "web"},
 		{Protocol: "-1", Group: db.ID},
 	}, label)
-	must(t, err)
+	testutil.Must(t, err)
 	for i, want := range []string{
 		"peer: " + web.ID + ", TCP, from port: 5432, to port: 5432, ALLOW", "peer: 10.1.0.0/16, 50, ALLOW",
 		"peer: 2001:db8::/32, ICMPV6, type: ALL, code: ALL, ALLOW", "peer: " + web.ID + ", ICMP, type: 8, code: ALL, ALLOW",
@@ -148,7 +149,7 @@ func TestRules(t *testing.T) {
 	refused(t, s.DeleteGroup(ctx, alice, s.DefaultVPC(alice).DefaultGroup), CannotDelete)
 
 	// Modify keeps ids and directions, and never makes two rules the same.
-	must(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[0].ID, tcp(5433, 5433, "10.0.0.0/8")}}))
+	testutil.Must(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[0].ID, tcp(5433, 5433, "10.0.0.0/8")}}))
 	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[1].ID, tcp(5433, 5433, "10.0.0.0/8")}}), PermissionDuplicate)
 	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{"sgr-00000000000000000", tcp(1, 1, "10.0.0.0/8")}}), "InvalidSecurityGroupRuleId.NotFound")
 	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{"sgr-x", tcp(1, 1, "10.0.0.0/8")}}), "InvalidSecurityGroupRuleId.Malformed")
@@ -157,8 +158,8 @@ func TestRules(t *testing.T) {
 	// Descriptions, by what a rule allows and by its id.
 	spec := tcp(5433, 5433, "10.0.0.0/8")
 	spec.Description = new("moved")
-	must(t, s.DescribeRules(ctx, alice, db.ID, false, []RuleSpec{spec}, nil))
-	must(t, s.DescribeRules(ctx, alice, db.ID, false, nil, []RuleDescription{{rules[1].ID, "esp"}}))
+	testutil.Must(t, s.DescribeRules(ctx, alice, db.ID, false, []RuleSpec{spec}, nil))
+	testutil.Must(t, s.DescribeRules(ctx, alice, db.ID, false, nil, []RuleDescription{{rules[1].ID, "esp"}}))
 	refused(t, s.DescribeRules(ctx, alice, db.ID, true, []RuleSpec{spec}, nil), PermissionNotFound)
 	refused(t, s.DescribeRules(ctx, alice, db.ID, true, nil, []RuleDescription{{rules[1].ID, "esp"}}), "InvalidSecurityGroupRuleId.NotFound")
 	for _, r := range s.Group(db.ID).Rules {
@@ -176,14 +177,14 @@ func TestRules(t *testing.T) {
 		t.Fatalf("%d rules are left", n)
 	}
 	_, err = s.Revoke(ctx, alice, db.ID, false, []RuleSpec{tcp(5433, 5433, "10.0.0.0/8")}, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = s.Revoke(ctx, alice, db.ID, false, nil, []string{rules[1].ID, rules[2].ID, rules[3].ID, rules[4].ID})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = s.Revoke(ctx, alice, db.ID, false, nil, []string{rules[1].ID})
 	refused(t, err, "InvalidSecurityGroupRuleId.NotFound")
 	audit(t, s)
-	must(t, s.DeleteGroup(ctx, alice, web.ID))
-	must(t, s.DeleteGroup(ctx, alice, db.ID))
+	testutil.Must(t, s.DeleteGroup(ctx, alice, web.ID))
+	testutil.Must(t, s.DeleteGroup(ctx, alice, db.ID))
 	refused(t, s.DeleteGroup(ctx, alice, db.ID), "InvalidGroup.NotFound")
 	audit(t, s)
 }
@@ -198,11 +199,11 @@ func TestGroupQuotas(t *testing.T) {
 	_, err := s.Authorize(ctx, alice, g.ID, false, specs, nil)
 	refused(t, err, LimitRules)
 	_, err = s.Authorize(ctx, alice, g.ID, false, specs[:3], nil)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = s.Authorize(ctx, alice, g.ID, false, specs[3:], nil)
 	refused(t, err, LimitRules)
 	_, err = s.Authorize(ctx, alice, g.ID, false, []RuleSpec{{Protocol: "-1", IPv6: "::/0"}}, nil)
-	must(t, err) // another family, another quota
+	testutil.Must(t, err) // another family, another quota
 	b := newGroup(t, s, "b")
 	_, err = s.CreateGroup(ctx, alice, GroupSpec{Name: "c", Description: "d"})
 	refused(t, err, LimitGroups)
@@ -211,7 +212,7 @@ func TestGroupQuotas(t *testing.T) {
 		return err
 	})
 	refused(t, err, LimitGroupsPerNIC)
-	must(t, s.DeleteGroup(ctx, alice, b.ID))
+	testutil.Must(t, s.DeleteGroup(ctx, alice, b.ID))
 	newGroup(t, s, "c")
 	audit(t, s)
 }

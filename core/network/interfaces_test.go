@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -19,12 +20,12 @@ func small(t testing.TB, s *Service) *Subnet {
 	t.Helper()
 	ctx := t.Context()
 	vpc, err := s.CreateVPC(ctx, alice, VPCSpec{CIDR: netip.MustParsePrefix("10.0.0.0/16")})
-	must(t, err)
+	testutil.Must(t, err)
 	sub, err := s.CreateSubnet(ctx, alice, SubnetSpec{VPC: vpc.ID, CIDR: netip.MustParsePrefix("10.0.0.16/28")})
-	must(t, err)
+	testutil.Must(t, err)
 	gw, err := s.CreateGateway(ctx, alice, nil)
-	must(t, err)
-	must(t, s.AttachGateway(ctx, alice, gw.ID, vpc.ID))
+	testutil.Must(t, err)
+	testutil.Must(t, s.AttachGateway(ctx, alice, gw.ID, vpc.ID))
 	return sub
 }
 
@@ -46,7 +47,7 @@ func TestAddresses(t *testing.T) {
 	}
 	err := s.inTx(t.Context(), alice, func(tx *Tx) error { _, err := tx.CreateInterface(InterfaceSpec{Subnet: sub.ID}); return err })
 	refused(t, err, NoFreeAddress)
-	must(t, s.inTx(t.Context(), alice, func(tx *Tx) error { return tx.ReleaseInstance(last.Attachment.Instance) }))
+	testutil.Must(t, s.inTx(t.Context(), alice, func(tx *Tx) error { return tx.ReleaseInstance(last.Attachment.Instance) }))
 	if got := launch(t, s, InterfaceSpec{Subnet: sub.ID}); got.Addresses[0].Private != last.Addresses[0].Private || got.MAC == last.MAC {
 		t.Errorf("got %v, want the address of %v", got, last)
 	}
@@ -62,13 +63,13 @@ func TestConcurrentLaunchesGetDifferentAddresses(t *testing.T) {
 		tx := s.Begin(&planned[i], alice)
 		for range 25 {
 			_, err := tx.CreateInterface(InterfaceSpec{Zone: "us-east-1a", Attach: &Attach{Instance: ids.New(ids.Instance)}})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		tx.Flush()
 	}
 	for i := range planned {
 		_, err := s.store.Commit(t.Context(), kv.Control, &planned[i])
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	audit(t, s)
 }
@@ -118,7 +119,7 @@ func TestInterfacesRefused(t *testing.T) {
 func TestOneTransaction(t *testing.T) {
 	s := open(t)
 	sub := small(t, s)
-	must(t, s.inTx(t.Context(), alice, func(tx *Tx) error {
+	testutil.Must(t, s.inTx(t.Context(), alice, func(tx *Tx) error {
 		seen := map[netip.Addr]bool{}
 		for i := range 11 {
 			nic, err := tx.CreateInterface(InterfaceSpec{Subnet: sub.ID, Attach: &Attach{Instance: ids.New(ids.Instance)}})
@@ -140,9 +141,9 @@ func TestOneTransaction(t *testing.T) {
 func TestAddressRace(t *testing.T) {
 	st := openStore(t, newFS())
 	a, b := openWith(t, config(st)), openWith(t, config(st))
-	must(t, a.Ensure(t.Context(), alice))
+	testutil.Must(t, a.Ensure(t.Context(), alice))
 	sub := small(t, a)
-	must(t, b.CatchUp(t.Context()))
+	testutil.Must(t, b.CatchUp(t.Context()))
 	race := func(n int, spec InterfaceSpec) (won int, codes map[errs.Reason]int) {
 		var mu sync.Mutex
 		var wg sync.WaitGroup
@@ -193,36 +194,36 @@ func TestPublicAddresses(t *testing.T) {
 	start := func(nic *Interface) error {
 		return s.inTx(ctx, alice, func(tx *Tx) error { return tx.StartInstance(nic.Attachment.Instance) })
 	}
-	must(t, stop(first))
-	must(t, stop(first))
+	testutil.Must(t, stop(first))
+	testutil.Must(t, stop(first))
 	if s.Interface(first.ID).Addresses[0].Public.IsValid() {
 		t.Error("a stopped instance has a public address")
 	}
 	e, err := s.AllocateAddress(ctx, alice, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	refused(t, start(first), NoPublicAddress)
 	// An Elastic IP takes the place of an automatic address, which is free then; it survives a stop.
 	_, err = s.AssociateAddress(ctx, alice, AssociateSpec{Allocation: e.Allocation, Instance: second.Attachment.Instance})
-	must(t, err)
-	must(t, start(first))
-	must(t, stop(second))
+	testutil.Must(t, err)
+	testutil.Must(t, start(first))
+	testutil.Must(t, stop(second))
 	if got := s.Interface(second.ID).Addresses[0]; got.Public != e.Public || got.Allocation != e.Allocation {
 		t.Errorf("the stopped instance has %v, want its Elastic IP", got)
 	}
 	audit(t, s)
 	refused(t, s.ReleaseAddress(ctx, alice, e.Allocation), AddressInUse)
 	for range 2 { // twice is once
-		must(t, s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(second.Attachment.Instance) }))
+		testutil.Must(t, s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(second.Attachment.Instance) }))
 	}
-	must(t, s.ReleaseAddress(ctx, alice, e.Allocation))
+	testutil.Must(t, s.ReleaseAddress(ctx, alice, e.Allocation))
 	refused(t, s.ReleaseAddress(ctx, alice, e.Allocation), "InvalidAllocationID.NotFound")
 	if s.Interface(second.ID) != nil {
 		t.Error("the interface of a terminated instance is still there")
 	}
 	gw := s.Gateways(alice)[0]
 	refused(t, s.DetachGateway(ctx, alice, gw.ID, gw.VPC), DependencyViolation) // first has a public address
-	must(t, stop(first))
-	must(t, s.DetachGateway(ctx, alice, gw.ID, gw.VPC))
+	testutil.Must(t, stop(first))
+	testutil.Must(t, s.DetachGateway(ctx, alice, gw.ID, gw.VPC))
 	if d := s.Desired([]string{first.ID}); reachesInternet(d) {
 		t.Error("without a gateway there is a way out")
 	}
@@ -235,12 +236,12 @@ func TestElasticIPs(t *testing.T) {
 	one := launch(t, s, InterfaceSpec{Subnet: sub.ID, SecondaryN: 1})
 	two := launch(t, s, InterfaceSpec{Subnet: sub.ID})
 	e, err := s.AllocateAddress(ctx, alice, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	to := AssociateSpec{Allocation: e.Allocation, Interface: one.ID, Private: one.Addresses[1].Private}
 	first, err := s.AssociateAddress(ctx, alice, to)
-	must(t, err)
+	testutil.Must(t, err)
 	again, err := s.AssociateAddress(ctx, alice, to)
-	must(t, err)
+	testutil.Must(t, err)
 	if again != first {
 		t.Errorf("associating again made %s of %s", again, first)
 	}
@@ -249,14 +250,14 @@ func TestElasticIPs(t *testing.T) {
 	refused(t, err, AlreadyAssociated)
 	to.Reassociate = true
 	moved, err := s.AssociateAddress(ctx, alice, to)
-	must(t, err)
+	testutil.Must(t, err)
 	if got := s.Interface(one.ID).Addresses[1]; got.Public.IsValid() {
 		t.Errorf("the address is still at %v", got)
 	}
 	audit(t, s)
 	refused(t, s.DisassociateAddress(ctx, alice, first), "InvalidAssociationID.NotFound")
 	refused(t, s.DisassociateAddress(ctx, bob, moved), "InvalidAssociationID.NotFound")
-	must(t, s.DisassociateAddress(ctx, alice, moved))
+	testutil.Must(t, s.DisassociateAddress(ctx, alice, moved))
 	for name, c := range map[string]struct {
 		spec AssociateSpec
 		code errs.Reason
@@ -273,7 +274,7 @@ func TestElasticIPs(t *testing.T) {
 	}
 	for range 4 {
 		_, err := s.AllocateAddress(ctx, alice, nil)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err = s.AllocateAddress(ctx, alice, nil)
 	refused(t, err, LimitAddresses)
@@ -286,9 +287,9 @@ func TestInterfaceOperations(t *testing.T) {
 	vpc := s.VPC(sub.VPC)
 	tok := idempotency.Token{Account: alice, Action: "CreateNetworkInterface", Token: "once", Hash: [32]byte{1}}
 	nic, err := s.CreateInterface(ctx, alice, InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.21"), Description: "d"}, tok)
-	must(t, err)
+	testutil.Must(t, err)
 	same, err := s.CreateInterface(ctx, alice, InterfaceSpec{Subnet: sub.ID, Private: addr("10.0.0.21"), Description: "d"}, tok)
-	must(t, err)
+	testutil.Must(t, err)
 	if same.ID != nic.ID || nic.Addresses[0].Public.IsValid() || nic.Attachment != nil {
 		t.Errorf("made %+v and %+v", nic, same)
 	}
@@ -297,42 +298,42 @@ func TestInterfaceOperations(t *testing.T) {
 	refused(t, err, idempotency.ParameterMismatch)
 
 	g, err := s.CreateGroup(ctx, alice, GroupSpec{VPC: vpc.ID, Name: "web", Description: "d"})
-	must(t, err)
-	must(t, s.ModifyInterface(ctx, alice, nic.ID, InterfaceChange{Groups: []string{g.ID}, Description: new("e"), SourceDestCheck: new(false)}))
+	testutil.Must(t, err)
+	testutil.Must(t, s.ModifyInterface(ctx, alice, nic.ID, InterfaceChange{Groups: []string{g.ID}, Description: new("e"), SourceDestCheck: new(false)}))
 	refused(t, s.DeleteGroup(ctx, alice, g.ID), DependencyViolation)
 	refused(t, s.ModifyInterface(ctx, alice, nic.ID, InterfaceChange{Groups: []string{s.DefaultVPC(alice).DefaultGroup}}), "InvalidParameter")
 	refused(t, s.ModifyInterface(ctx, bob, nic.ID, InterfaceChange{Description: new("x")}), "InvalidNetworkInterfaceID.NotFound")
 	audit(t, s)
 
 	added, err := s.AssignAddresses(ctx, alice, nic.ID, []netip.Addr{addr("10.0.0.22")}, 2, false)
-	must(t, err)
+	testutil.Must(t, err)
 	other, err := s.CreateInterface(ctx, alice, InterfaceSpec{Subnet: sub.ID}, idempotency.Token{})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = s.AssignAddresses(ctx, alice, other.ID, added[:1], 0, false)
 	refused(t, err, AddressInUse)
 	_, err = s.AssignAddresses(ctx, alice, other.ID, added[:1], 0, true)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = s.AssignAddresses(ctx, alice, other.ID, []netip.Addr{s.Interface(nic.ID).Addresses[0].Private}, 0, true)
 	refused(t, err, AddressInUse) // primary addresses do not move
 	refused(t, s.UnassignAddresses(ctx, alice, nic.ID, added[:1]), InvalidValue)
 	refused(t, s.UnassignAddresses(ctx, alice, nic.ID, []netip.Addr{s.Interface(nic.ID).Addresses[0].Private}), InvalidValue)
-	must(t, s.UnassignAddresses(ctx, alice, nic.ID, added[1:]))
+	testutil.Must(t, s.UnassignAddresses(ctx, alice, nic.ID, added[1:]))
 	audit(t, s)
 
 	instance := ids.New(ids.Instance)
 	attach := func(id string) error {
 		return s.inTx(ctx, alice, func(tx *Tx) error { _, err := tx.Attach(id, Attach{Instance: instance}); return err })
 	}
-	must(t, attach(nic.ID))
+	testutil.Must(t, attach(nic.ID))
 	refused(t, attach(nic.ID), InterfaceInUse)
 	refused(t, s.DeleteInterface(ctx, alice, nic.ID), InvalidValue)
-	must(t, s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(instance) }))
+	testutil.Must(t, s.inTx(ctx, alice, func(tx *Tx) error { return tx.ReleaseInstance(instance) }))
 	if got := s.Interface(nic.ID); got == nil || got.Attachment != nil {
 		t.Errorf("after its instance went: %+v", got)
 	}
-	must(t, s.DeleteInterface(ctx, alice, nic.ID))
-	must(t, s.DeleteInterface(ctx, alice, other.ID))
-	must(t, s.DeleteGroup(ctx, alice, g.ID))
-	must(t, s.DeleteSubnet(ctx, alice, sub.ID))
+	testutil.Must(t, s.DeleteInterface(ctx, alice, nic.ID))
+	testutil.Must(t, s.DeleteInterface(ctx, alice, other.ID))
+	testutil.Must(t, s.DeleteGroup(ctx, alice, g.ID))
+	testutil.Must(t, s.DeleteSubnet(ctx, alice, sub.ID))
 	audit(t, s)
 }

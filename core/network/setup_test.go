@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/controlstore"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/keys"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
@@ -78,17 +79,10 @@ func launch(t testing.TB, s *Service, spec InterfaceSpec) *Interface {
 	if spec.Attach == nil {
 		spec.Attach = &Attach{Instance: ids.New(ids.Instance), DeleteOnTermination: true}
 	}
-	must(t, s.Ensure(t.Context(), alice))
+	testutil.Must(t, s.Ensure(t.Context(), alice))
 	var nic *Interface
-	must(t, s.inTx(t.Context(), alice, func(tx *Tx) (err error) { nic, err = tx.CreateInterface(spec); return err }))
+	testutil.Must(t, s.inTx(t.Context(), alice, func(tx *Tx) (err error) { nic, err = tx.CreateInterface(spec); return err }))
 	return nic
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // reachesInternet reports whether the first subnet has a default route to an internet gateway.
@@ -110,9 +104,9 @@ func refused(t testing.TB, err error, code errs.Reason) {
 // whatever happened.
 func audit(t testing.TB, s *Service) {
 	t.Helper()
-	must(t, s.CatchUp(t.Context()))
+	testutil.Must(t, s.CatchUp(t.Context()))
 	view, err := s.store.View(t.Context(), kv.Control)
-	must(t, err)
+	testutil.Must(t, err)
 	defer view.Close()
 	st, counters := newState(), map[string]int64{}
 	it := view.Scan(kv.ScanOptions{Lower: []byte(rowPrefix), Upper: keys.PrefixEnd([]byte(rowPrefix))})
@@ -120,7 +114,7 @@ func audit(t testing.TB, s *Service) {
 		tag, id, _ := splitRow(it.Key())
 		if tag == tagCounter {
 			n, err := kv.DecodeCounter(it.Value())
-			must(t, err)
+			testutil.Must(t, err)
 			counters[id] = n
 			continue
 		}
@@ -128,7 +122,7 @@ func audit(t testing.TB, s *Service) {
 			t.Fatal(err)
 		}
 	}
-	must(t, it.Close())
+	testutil.Must(t, it.Close())
 	want := map[string]int64{}
 	holders := recount(t, st, want)
 	for name, n := range counters {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/idempotency"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func prefix(s string) netip.Prefix { return netip.MustParsePrefix(s) }
@@ -30,18 +31,18 @@ func TestVPCs(t *testing.T) {
 		t.Errorf("unmasked: %v, %v", p, err)
 	}
 	vpc, err := s.CreateVPC(ctx, alice, VPCSpec{CIDR: prefix("10.0.0.0/16")})
-	must(t, err)
+	testutil.Must(t, err)
 	if vpc.DNSHostnames || !vpc.DNSSupport || vpc.Default {
 		t.Errorf("a new VPC is %+v", vpc)
 	}
-	must(t, s.ModifyVPC(ctx, alice, vpc.ID, VPCChange{DNSHostnames: new(true)}))
+	testutil.Must(t, s.ModifyVPC(ctx, alice, vpc.ID, VPCChange{DNSHostnames: new(true)}))
 	refused(t, s.ModifyVPC(ctx, bob, vpc.ID, VPCChange{DNSHostnames: new(true)}), "InvalidVpcID.NotFound")
 	_, err = s.AssociateCIDR(ctx, alice, vpc.ID, prefix("10.0.128.0/17"))
 	refused(t, err, InvalidValue)
 	a, err := s.AssociateCIDR(ctx, alice, vpc.ID, prefix("10.1.0.0/16"))
-	must(t, err)
+	testutil.Must(t, err)
 	sub, err := s.CreateSubnet(ctx, alice, SubnetSpec{VPC: vpc.ID, CIDR: prefix("10.1.0.0/24"), ZoneID: "use1-az2"})
-	must(t, err)
+	testutil.Must(t, err)
 	if sub.Zone != "us-east-1b" || sub.MapPublicIP || sub.DefaultForZone {
 		t.Errorf("a new subnet is %+v", sub)
 	}
@@ -52,14 +53,14 @@ func TestVPCs(t *testing.T) {
 	_, _, err = s.DisassociateCIDR(ctx, bob, a.ID)
 	refused(t, err, "InvalidVpcCidrBlockAssociationID.NotFound")
 	refused(t, s.DeleteVPC(ctx, alice, vpc.ID), DependencyViolation)
-	must(t, s.DeleteSubnet(ctx, alice, sub.ID))
+	testutil.Must(t, s.DeleteSubnet(ctx, alice, sub.ID))
 	_, _, err = s.DisassociateCIDR(ctx, alice, a.ID)
-	must(t, err)
-	must(t, s.DeleteVPC(ctx, alice, vpc.ID))
+	testutil.Must(t, err)
+	testutil.Must(t, s.DeleteVPC(ctx, alice, vpc.ID))
 	refused(t, s.DeleteVPC(ctx, alice, vpc.ID), "InvalidVpcID.NotFound")
 	for range 4 {
 		_, err := s.CreateVPC(ctx, alice, VPCSpec{CIDR: prefix("10.0.0.0/16")})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err = s.CreateVPC(ctx, alice, VPCSpec{CIDR: prefix("10.0.0.0/16")})
 	refused(t, err, LimitVPCs)
@@ -105,9 +106,9 @@ func TestRoutes(t *testing.T) {
 	}
 	tok := idempotency.Token{Account: alice, Action: "CreateRouteTable", Token: "once", Hash: [32]byte{1}}
 	table, err := s.CreateRouteTable(ctx, alice, vpc.ID, nil, tok)
-	must(t, err)
+	testutil.Must(t, err)
 	same, err := s.CreateRouteTable(ctx, alice, vpc.ID, nil, tok)
-	must(t, err)
+	testutil.Must(t, err)
 	if same.ID != table.ID {
 		t.Errorf("the token made %s and %s", table.ID, same.ID)
 	}
@@ -137,9 +138,9 @@ func TestRoutes(t *testing.T) {
 	}
 	out := RouteSpec{Destination: anywhere4(), Gateway: gw.ID}
 	refused(t, s.ReplaceRoute(ctx, alice, table.ID, out), InvalidValue)
-	must(t, s.CreateRoute(ctx, alice, table.ID, out))
+	testutil.Must(t, s.CreateRoute(ctx, alice, table.ID, out))
 	refused(t, s.CreateRoute(ctx, alice, table.ID, out), RouteExists)
-	must(t, s.ReplaceRoute(ctx, alice, table.ID, out))
+	testutil.Must(t, s.ReplaceRoute(ctx, alice, table.ID, out))
 	if internet() {
 		t.Error("a table that the subnet does not use leads it out")
 	}
@@ -147,29 +148,29 @@ func TestRoutes(t *testing.T) {
 	refused(t, s.DeleteRoute(ctx, alice, table.ID, prefix("1.0.0.0/8")), RouteNotFound)
 
 	assoc, err := s.AssociateRouteTable(ctx, alice, table.ID, sub.ID)
-	must(t, err)
+	testutil.Must(t, err)
 	if !internet() {
 		t.Error("the subnet's own table does not lead it out")
 	}
 	_, err = s.AssociateRouteTable(ctx, alice, table.ID, sub.ID)
 	refused(t, err, AlreadyAssociated)
 	refused(t, s.DeleteRouteTable(ctx, alice, table.ID), DependencyViolation)
-	must(t, s.DisassociateRouteTable(ctx, alice, assoc))
+	testutil.Must(t, s.DisassociateRouteTable(ctx, alice, assoc))
 	refused(t, s.DisassociateRouteTable(ctx, alice, assoc), "InvalidAssociationID.NotFound")
 	refused(t, s.DisassociateRouteTable(ctx, alice, vpc.MainAssociate), InvalidValue)
 	refused(t, s.DeleteRouteTable(ctx, alice, vpc.MainTable), DependencyViolation)
 	main, err := s.ReplaceTableAssociation(ctx, alice, vpc.MainAssociate, table.ID)
-	must(t, err)
+	testutil.Must(t, err)
 	if !internet() {
 		t.Error("the new main table does not lead the subnet out")
 	}
 	refused(t, s.DeleteRouteTable(ctx, alice, table.ID), DependencyViolation)
-	must(t, s.DeleteRouteTable(ctx, alice, vpc.MainTable))
+	testutil.Must(t, s.DeleteRouteTable(ctx, alice, vpc.MainTable))
 	audit(t, s)
 	if main == vpc.MainAssociate || s.VPC(vpc.ID).MainAssociate != main {
 		t.Errorf("the association is %s", main)
 	}
-	must(t, s.DeleteRoute(ctx, alice, table.ID, anywhere4()))
+	testutil.Must(t, s.DeleteRoute(ctx, alice, table.ID, anywhere4()))
 	audit(t, s)
 }
 
@@ -177,33 +178,33 @@ func TestACLs(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub := small(t, s)
 	acl, err := s.CreateACL(ctx, alice, sub.VPC, nil, idempotency.Token{})
-	must(t, err)
+	testutil.Must(t, err)
 	entry := func(n int, egress bool, protocol string) ACLEntry {
 		e, err := (&ACLEntrySpec{Number: n, Egress: egress, Allow: true, Protocol: protocol, CIDR: "0.0.0.0/0"}).Entry()
-		must(t, err)
+		testutil.Must(t, err)
 		return e
 	}
 	for _, n := range []int{0, 32767, -1} {
 		refused(t, s.CreateACLEntry(ctx, alice, acl.ID, ACLEntry{Number: n, Protocol: Any, CIDR: anywhere4()}), InvalidValue)
 	}
-	must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(200, false, "-1")))
-	must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(100, false, "50")))
-	must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(50, true, "50")))
-	must(t, s.DeleteACLEntry(ctx, alice, acl.ID, true, 50))
+	testutil.Must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(200, false, "-1")))
+	testutil.Must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(100, false, "50")))
+	testutil.Must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(50, true, "50")))
+	testutil.Must(t, s.DeleteACLEntry(ctx, alice, acl.ID, true, 50))
 	refused(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(100, false, "-1")), ACLEntryExists)
 	refused(t, s.ReplaceACLEntry(ctx, alice, acl.ID, entry(100, true, "-1")), ACLEntryNotFound)
-	must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(100, true, "-1")))
+	testutil.Must(t, s.CreateACLEntry(ctx, alice, acl.ID, entry(100, true, "-1")))
 	assoc, err := s.ReplaceACLAssociation(ctx, alice, sub.ACLAssociation, acl.ID)
-	must(t, err)
+	testutil.Must(t, err)
 	refused(t, s.DeleteACL(ctx, alice, acl.ID), DependencyViolation)
-	must(t, s.ReplaceACLEntry(ctx, alice, acl.ID, entry(100, true, "50")))
-	must(t, s.DeleteACLEntry(ctx, alice, acl.ID, false, 100))
+	testutil.Must(t, s.ReplaceACLEntry(ctx, alice, acl.ID, entry(100, true, "50")))
+	testutil.Must(t, s.DeleteACLEntry(ctx, alice, acl.ID, false, 100))
 	refused(t, s.DeleteACLEntry(ctx, alice, acl.ID, false, 100), ACLEntryNotFound)
 	refused(t, s.DeleteACL(ctx, alice, sub.ACL), InvalidValue)
 	_, err = s.ReplaceACLAssociation(ctx, alice, assoc, sub.ACL)
-	must(t, err)
-	must(t, s.DeleteACLEntry(ctx, alice, acl.ID, true, 100))
-	must(t, s.DeleteACL(ctx, alice, acl.ID))
+	testutil.Must(t, err)
+	testutil.Must(t, s.DeleteACLEntry(ctx, alice, acl.ID, true, 100))
+	testutil.Must(t, s.DeleteACL(ctx, alice, acl.ID))
 	audit(t, s)
 }
 
@@ -226,7 +227,7 @@ func TestDefaultACLIsAdopted(t *testing.T) {
 		t.Error("a new VPC's ACL lets nothing through")
 	}
 	for _, egress := range []bool{false, true} {
-		must(t, s.DeleteACLEntry(ctx, alice, sub.ACL, egress, 100))
+		testutil.Must(t, s.DeleteACLEntry(ctx, alice, sub.ACL, egress, 100))
 		if !closed() {
 			t.Error("an ACL without a rule of one direction is open")
 		}
@@ -234,8 +235,8 @@ func TestDefaultACLIsAdopted(t *testing.T) {
 	add := func(egress bool, number int, cidr string, v6 bool) {
 		t.Helper()
 		e, err := (&ACLEntrySpec{Number: number, Egress: egress, Allow: true, Protocol: "-1", CIDR: cidr, IPv6: v6}).Entry()
-		must(t, err)
-		must(t, s.CreateACLEntry(ctx, alice, sub.ACL, e))
+		testutil.Must(t, err)
+		testutil.Must(t, s.CreateACLEntry(ctx, alice, sub.ACL, e))
 	}
 	add(false, 101, "::/0", true)
 	add(false, 100, "0.0.0.0/0", false)
@@ -262,20 +263,20 @@ func TestDHCPOptions(t *testing.T) {
 		}
 	}
 	own, err := s.CreateDHCPOptions(ctx, alice, []DHCPOption{{"domain-name-servers", []string{ProvidedDNS}}, {"domain-name", []string{"example.com"}}}, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	ntp, err := s.CreateDHCPOptions(ctx, alice, []DHCPOption{{"ntp-servers", []string{"10.0.0.1"}}}, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	vpc := s.DefaultVPC(alice)
 	refused(t, s.AssociateDHCPOptions(ctx, alice, ntp.ID, vpc.ID), Unsupported)
 	refused(t, s.AssociateDHCPOptions(ctx, alice, "dopt-00000000000000000", vpc.ID), "InvalidDhcpOptionID.NotFound")
-	must(t, s.AssociateDHCPOptions(ctx, alice, own.ID, vpc.ID))
+	testutil.Must(t, s.AssociateDHCPOptions(ctx, alice, own.ID, vpc.ID))
 	nic := launch(t, s, InterfaceSpec{})
 	if got := fmt.Sprint(s.Desired([]string{nic.ID}).VPCs[0].DHCP.Options); got != "[{domain-name [example.com]} {domain-name-servers [AmazonProvidedDNS]}]" {
 		t.Errorf("the host is told %s", got)
 	}
 	refused(t, s.DeleteDHCPOptions(ctx, alice, own.ID), DependencyViolation)
-	must(t, s.AssociateDHCPOptions(ctx, alice, "default", vpc.ID))
-	must(t, s.DeleteDHCPOptions(ctx, alice, own.ID))
-	must(t, s.DeleteDHCPOptions(ctx, alice, ntp.ID))
+	testutil.Must(t, s.AssociateDHCPOptions(ctx, alice, "default", vpc.ID))
+	testutil.Must(t, s.DeleteDHCPOptions(ctx, alice, own.ID))
+	testutil.Must(t, s.DeleteDHCPOptions(ctx, alice, ntp.ID))
 	audit(t, s)
 }

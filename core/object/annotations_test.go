@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func (w *world) tryAnnotate(in object.AnnotationInput, payload string) (*object.AnnotationResult, error) {
@@ -27,7 +28,7 @@ func (w *world) tryAnnotate(in object.AnnotationInput, payload string) (*object.
 func (w *world) annotate(bucket, key, version, name, payload string) *object.AnnotationResult {
 	w.t.Helper()
 	res, err := w.tryAnnotate(object.AnnotationInput{Bucket: bucket, Key: key, VersionID: version, Name: name}, payload)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	return res
 }
 
@@ -35,11 +36,11 @@ func (w *world) annotate(bucket, key, version, name, payload string) *object.Ann
 func (w *world) annotations(bucket, key, version string) map[string]string {
 	w.t.Helper()
 	page, err := w.Annotations.ListAnnotations(ctx, alice, &object.ListAnnotationsInput{Bucket: bucket, Key: key, VersionID: version, Max: object.MaxAnnotations})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	got := map[string]string{}
 	for _, a := range page.Annotations {
 		res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: bucket, Key: key, VersionID: version, Name: a.Name})
-		must(w.t, err)
+		testutil.Must(w.t, err)
 		got[a.Name] = text(res.Body)
 		if res.ETag != a.ETag || res.Size != a.Size || int(a.Size) != len(got[a.Name]) || !res.LastModified.Equal(a.LastModified) {
 			w.t.Errorf("%s: listed as %+v, read as %+v", a.Name, a, res.Annotation)
@@ -67,7 +68,7 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 	for name, enc := range map[string]object.Encryption{"none": {}, "SSE-S3": methods["SSE-S3"], "SSE-KMS": methods["SSE-KMS"], "DSSE-KMS": methods["DSSE-KMS"]} {
 		t.Run(name, func(t *testing.T) {
 			put, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: strings.NewReader("object"), Size: 6, Encryption: enc})
-			must(t, err)
+			testutil.Must(t, err)
 			want, total := map[string]string{}, int64(6)
 			for _, n := range []int{1, 112, 128, 129, 16 << 10, 16<<10 + 1, 65504, 200_000, object.MaxAnnotationSize} {
 				name := fmt.Sprintf("größe_%d.v-1", n)
@@ -82,7 +83,7 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 			}
 			w.wantAnnotations("bkt", "k", "", want)
 			u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
-			must(t, err)
+			testutil.Must(t, err)
 			if u.Bytes != total || u.Objects != 1 {
 				t.Errorf("usage %+v, want %d bytes", u, total)
 			}
@@ -96,14 +97,14 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 		})
 	}
 	_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "k"})
-	must(t, err)
+	testutil.Must(t, err)
 	if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
 		t.Errorf("usage %+v %v", u, err)
 	}
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left", left)
 	}
-	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+	testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 }
 
 // TestAnnotationRules checks the errors in the Amazon S3 User Guide ("Annotating your objects") and in its list of error
@@ -113,7 +114,7 @@ func TestAnnotationRules(t *testing.T) {
 	w.bucket("bkt")
 	etag := w.put("bkt", "k", []byte("x")).ETag
 	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "c", Body: strings.NewReader("x"), Size: 1, Encryption: methods["SSE-C"]})
-	must(t, err)
+	testutil.Must(t, err)
 	for _, c := range []struct {
 		in      object.AnnotationInput
 		payload string
@@ -151,7 +152,7 @@ func TestAnnotationRules(t *testing.T) {
 	wantErr(t, err, errs.Precondition, object.PreconditionFailed)
 	for range 2 { // the second call finds nothing and succeeds
 		_, err = w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	w.wantAnnotations("bkt", "k", "", map[string]string{})
 	for _, action := range []string{"Get", "Put", "Delete"} {
@@ -189,7 +190,7 @@ func TestAnnotationLimitAndPages(t *testing.T) {
 	in := &object.ListAnnotationsInput{Bucket: "bkt", Key: "k", Prefix: "n0", Max: 300}
 	for {
 		page, err := w.Annotations.ListAnnotations(ctx, alice, in)
-		must(t, err)
+		testutil.Must(t, err)
 		for _, a := range page.Annotations {
 			if a.Name != fmt.Sprintf("n%04d", seen) {
 				t.Fatalf("%s at %d", a.Name, seen)
@@ -228,12 +229,12 @@ func TestAnnotationsOfVersions(t *testing.T) {
 	}
 	w.wantAnnotations("lck", "k", first, one)
 	_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "lck", Key: "k"}) // creates a delete marker
-	must(t, err)
+	testutil.Must(t, err)
 	w.wantAnnotations("lck", "k", second, two)
 	_, err = w.tryAnnotate(object.AnnotationInput{Bucket: "lck", Key: "k", Name: "n"}, "x")
 	wantErr(t, err, errs.NotFound, object.MarkerNotFound)
 
-	must(t, w.retain("k", second, object.LockGovernance, time.Now().Add(time.Hour), false))
+	testutil.Must(t, w.retain("k", second, object.LockGovernance, time.Now().Add(time.Hour), false))
 	w.annotate("lck", "k", second, "new", "may come")
 	two["new"] = "may come"
 	in := object.AnnotationInput{Bucket: "lck", Key: "k", VersionID: second, Name: "a"}
@@ -244,14 +245,14 @@ func TestAnnotationsOfVersions(t *testing.T) {
 	w.wantAnnotations("lck", "k", second, two)
 	in.BypassGovernance = true
 	_, err = w.Annotations.DeleteAnnotation(ctx, alice, &in)
-	must(t, err)
+	testutil.Must(t, err)
 	delete(two, "a")
 	w.wantAnnotations("lck", "k", second, two)
 
-	must(t, w.deleteVersion("k", second, true))
-	must(t, w.deleteVersion("k", first, false))
+	testutil.Must(t, w.deleteVersion("k", second, true))
+	testutil.Must(t, w.deleteVersion("k", first, false))
 	u, err := w.Quotas.UsageOf(ctx, alice, "lck")
-	must(t, err)
+	testutil.Must(t, err)
 	if u.Bytes != 0 || u.Objects != 0 {
 		t.Errorf("%+v", u)
 	}
@@ -276,9 +277,9 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 		_, err := w.Copy(ctx, alice, &in)
 		return err
 	}
-	must(t, copied(object.CopyInput{Bucket: "plain", Key: "k"}))
-	must(t, copied(object.CopyInput{Bucket: "plain", Key: "sealed", Encryption: methods["SSE-KMS"], ChecksumAlgorithm: checksum.XXHASH3}))
-	must(t, copied(object.CopyInput{Bucket: "plain", Key: "without", NoAnnotations: true}))
+	testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "k"}))
+	testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "sealed", Encryption: methods["SSE-KMS"], ChecksumAlgorithm: checksum.XXHASH3}))
+	testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "without", NoAnnotations: true}))
 	if err := copied(object.CopyInput{Bucket: "plain", Key: "c", Encryption: methods["SSE-C"]}); errs.ReasonOf(err) != object.InvalidRequest {
 		t.Errorf("to SSE-C: %v", err)
 	}
@@ -287,11 +288,11 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 		if err := copied(object.CopyInput{Bucket: "plain", Key: "denied"}); errs.KindOf(err) != errs.Denied {
 			t.Errorf("without %s: %v", action, err)
 		}
-		must(t, copied(object.CopyInput{Bucket: "plain", Key: "without", NoAnnotations: true}))
+		testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "without", NoAnnotations: true}))
 		w.rules.set()
 	}
-	must(t, copied(object.CopyInput{Bucket: "bkt", Key: "k", ReplaceMetadata: true})) // copy onto itself
-	must(t, w.Rename(ctx, alice, &object.RenameInput{Bucket: "bkt", Source: "k", Key: "renamed"}))
+	testutil.Must(t, copied(object.CopyInput{Bucket: "bkt", Key: "k", ReplaceMetadata: true})) // copy onto itself
+	testutil.Must(t, w.Rename(ctx, alice, &object.RenameInput{Bucket: "bkt", Source: "k", Key: "renamed"}))
 	w.put("bkt", "k", []byte("another"))
 	w.annotate("bkt", "k", "", "a", "of the other")
 	w.annotate("bkt", "renamed", "", "d", words(2000))
@@ -304,14 +305,14 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 	w.wantAnnotations("bkt", "renamed", "", want)
 	w.wantAnnotations("bkt", "k", "", map[string]string{"a": "of the other"})
 	res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "plain", Key: "sealed", Name: "c"})
-	must(t, err)
+	testutil.Must(t, err)
 	res.Body.Close()
 	if res.Encryption.Method != object.EncryptKMS || res.Checksums[0].Algorithm != checksum.XXHASH3 || res.ETag == etagOf([]byte(want["c"])) {
 		t.Errorf("%+v", res)
 	}
 	for _, at := range [][2]string{{"bkt", "renamed"}, {"bkt", "k"}, {"plain", "k"}, {"plain", "sealed"}, {"plain", "without"}} {
 		_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: at[0], Key: at[1]})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	for _, bucket := range []string{"bkt", "plain"} {
 		if u, err := w.Quotas.UsageOf(ctx, alice, bucket); err != nil || u != (object.Usage{}) {
@@ -334,7 +335,7 @@ func TestAnnotationsAreReplicated(t *testing.T) {
 			t.Helper()
 			for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 				res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: name})
-				must(t, err)
+				testutil.Must(t, err)
 				res.Body.Close()
 				if res.Replication == want {
 					return
@@ -350,10 +351,10 @@ func TestAnnotationsAreReplicated(t *testing.T) {
 		wait("a", object.ReplicationCompleted)
 		wait("b", object.ReplicationCompleted)
 		_, err := w.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "src", Key: "k", Name: "b"})
-		must(t, err)
+		testutil.Must(t, err)
 		w.wantAnnotations("dst", "k", version, map[string]string{"a": words(20_000), "b": "two"})
 		res, err := w.Annotations.GetAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "dst", Key: "k", Name: "a"})
-		must(t, err)
+		testutil.Must(t, err)
 		res.Body.Close()
 		if res.Replication != object.ReplicationReplica {
 			t.Errorf("%+v", res)
@@ -400,11 +401,11 @@ func TestAnnotationsExpire(t *testing.T) {
 
 		notifying, p := notifyWorld(t)
 		notifying.bucket("bkt")
-		must(t, notifying.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
+		testutil.Must(t, notifying.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("t", "s3:ObjectAnnotation:*")}}, false))
 		notifying.put("bkt", "k", []byte("x"))
 		notifying.annotate("bkt", "k", "", "n", "x")
 		_, err := notifying.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
-		must(t, err)
+		testutil.Must(t, err)
 		if got := p.wait(t, 3); !strings.Contains(got[1], "ObjectAnnotation:Put") || !strings.Contains(got[2], "ObjectAnnotation:Delete") {
 			t.Errorf("%q", got)
 		}

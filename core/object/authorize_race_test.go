@@ -8,6 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -43,14 +44,14 @@ func TestDecisionsAreAboutWhatIsRead(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.IAM, c.Store = lists{c.IAM.(*rules)}, meanwhile{c.Store, &then} })
 	owner := object.ObjectWriter
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", Ownership: &owner})
-	must(t, err)
+	testutil.Must(t, err)
 	put := func(acl string) {
 		data := []byte(acl)
 		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(len(data)), ACL: object.ACLInput{Canned: acl}})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err = w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "bobs"})
-	must(t, err)
+	testutil.Must(t, err)
 	everything := object.ACLInput{Given: true, Grants: []object.Grant{{Permission: object.PermFullControl, Group: object.AllUsers}}}
 	for name, read := range map[string]func() error{
 		"get": func() error {
@@ -76,11 +77,11 @@ func TestDecisionsAreAboutWhatIsRead(t *testing.T) {
 	} {
 		put("private")
 		_, err := w.PutObjectACL(ctx, alice, "bkt", "k", "", &everything)
-		must(t, err)
-		must(t, read())
+		testutil.Must(t, err)
+		testutil.Must(t, read())
 		put("private")
 		_, err = w.PutObjectACL(ctx, alice, "bkt", "k", "", &everything)
-		must(t, err)
+		testutil.Must(t, err)
 		then = func() { put("private") }
 		t.Run(name, func(t *testing.T) { wantErr(t, read(), errs.Denied, "AccessDenied") })
 		if then != nil {

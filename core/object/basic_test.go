@@ -6,6 +6,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // sizes covers all ways to store a body: empty, inline in the record, one blob, several blobs, and a manifest.
@@ -34,14 +35,14 @@ func TestPutAndGetBack(t *testing.T) {
 			}
 			part, res, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: key,
 				Range: object.Range{Kind: object.RangeFromTo, First: int64(r.off), Last: int64(r.off + r.n - 1)}})
-			must(t, err)
+			testutil.Must(t, err)
 			if !bytes.Equal(part, data[r.off:r.off+r.n]) || !res.Partial || res.Size != int64(n) || (res.Checksums != nil) != (r.n == n) {
 				t.Errorf("size %d range %v: %d bytes, %+v", n, r, len(part), res)
 			}
 		}
 	}
 	u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
-	must(t, err)
+	testutil.Must(t, err)
 	total := 0
 	for _, n := range sizes {
 		total += n
@@ -51,7 +52,7 @@ func TestPutAndGetBack(t *testing.T) {
 	}
 	for i := range sizes {
 		_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "dir/" + string(rune('a'+i))})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	if u, _ = w.Quotas.UsageOf(ctx, alice, "bkt"); u != (object.Usage{}) {
 		t.Errorf("usage after deletion %+v", u)
@@ -62,7 +63,7 @@ func TestPutAndGetBack(t *testing.T) {
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left after collection", left)
 	}
-	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+	testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 	_, err = w.Buckets.HeadBucket(ctx, alice, "bkt")
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 }

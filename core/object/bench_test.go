@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // diskWorld returns a store on the file system of the operating system, like that of a server.
@@ -62,7 +63,7 @@ func BenchmarkPutOne4K(b *testing.B) {
 	for i := 0; b.Loop(); i++ {
 		r.Reset(data)
 		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bench", Key: fmt.Sprintf("dir/%09d", i), Body: r, Size: 4 << 10})
-		must(b, err)
+		testutil.Must(b, err)
 	}
 }
 
@@ -73,7 +74,7 @@ func BenchmarkPut64M(b *testing.B) {
 	b.ReportAllocs()
 	for i := 0; b.Loop(); i++ {
 		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bench", Key: fmt.Sprintf("big/%d", i%4), Body: bytes.NewReader(data), Size: 64 << 20})
-		must(b, err)
+		testutil.Must(b, err)
 		if i%4 == 3 {
 			b.StopTimer()
 			w.collect(1 << 62)
@@ -92,10 +93,10 @@ func BenchmarkGet(b *testing.B) {
 			b.SetBytes(int64(n))
 			for b.Loop() {
 				res, err := w.Get(ctx, alice, in)
-				must(b, err)
+				testutil.Must(b, err)
 				_, err = res.Body.WriteTo(io.Discard)
-				must(b, err)
-				must(b, res.Body.Close())
+				testutil.Must(b, err)
+				testutil.Must(b, res.Body.Close())
 			}
 		})
 	}
@@ -108,7 +109,7 @@ func BenchmarkHead(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		_, err := w.Head(ctx, alice, in)
-		must(b, err)
+		testutil.Must(b, err)
 	}
 }
 
@@ -142,7 +143,7 @@ func BenchmarkEncrypted(b *testing.B) {
 			put := func(key string) {
 				_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bench", Key: key, Body: bytes.NewReader(data), Size: int64(size),
 					Encryption: object.Encryption{Method: method}})
-				must(b, err)
+				testutil.Must(b, err)
 			}
 			b.Run(fmt.Sprintf("put/method=%d/size=%d", method, size), func(b *testing.B) {
 				b.ReportAllocs()
@@ -158,10 +159,10 @@ func BenchmarkEncrypted(b *testing.B) {
 				b.SetBytes(int64(size))
 				for b.Loop() {
 					res, err := w.Get(ctx, alice, &object.GetInput{Bucket: "bench", Key: "k"})
-					must(b, err)
+					testutil.Must(b, err)
 					_, err = res.Body.WriteTo(io.Discard)
-					must(b, err)
-					must(b, res.Body.Close())
+					testutil.Must(b, err)
+					testutil.Must(b, res.Body.Close())
 				}
 			})
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestBucketNames(t *testing.T) {
@@ -45,10 +46,10 @@ func TestNewBucketsAreBlocked(t *testing.T) {
 	wantErr(t, err, errs.Invalid, object.InvalidPublicACL)
 	for _, in.ACL.Canned = range []string{"private", ""} {
 		_, err = w.Buckets.CreateBucket(ctx, alice, in)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	block, err := w.Configs.PublicAccess(ctx, alice, "blocked")
-	must(t, err)
+	testutil.Must(t, err)
 	if block != (bucketconfig.PublicAccessBlock{BlockPublicACLs: true, IgnorePublicACLs: true, BlockPublicPolicy: true, RestrictPublicBuckets: true}) {
 		t.Errorf("block = %+v", block)
 	}
@@ -65,15 +66,15 @@ func TestRecreateBucket(t *testing.T) {
 	w := newWorld(t)
 	writer := object.ObjectWriter
 	first, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again", Ownership: &writer, ACL: object.ACLInput{Canned: "public-read"}})
-	must(t, err)
+	testutil.Must(t, err)
 	w.put("again", "k", []byte("v"))
 	again, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again"})
-	must(t, err)
+	testutil.Must(t, err)
 	if again.ID != first.ID {
 		t.Errorf("made anew: %+v", again)
 	}
 	acl, err := w.Configs.BucketACL(ctx, alice, "again")
-	must(t, err)
+	testutil.Must(t, err)
 	if len(acl.Grants) != 1 || acl.Grants[0].Permission != object.PermFullControl {
 		t.Errorf("list after the second creation: %+v", acl)
 	}
@@ -87,7 +88,7 @@ func TestRecreateBucket(t *testing.T) {
 func TestBuckets(t *testing.T) {
 	w := newWorld(t, outside)
 	b, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one", Region: "eu-west-1", Tags: []tagging.Tag{{Key: "k", Value: "v"}}})
-	must(t, err)
+	testutil.Must(t, err)
 	if b.Owner.AccountID != alice.AccountID || b.Owner.CanonicalID != alice.CanonicalID || time.Since(b.Created) > time.Minute || b.ID == 0 {
 		t.Errorf("%+v", b)
 	}
@@ -108,19 +109,19 @@ func TestBuckets(t *testing.T) {
 
 	w.put("one", "key", nil)
 	wantErr(t, w.Buckets.DeleteBucket(ctx, alice, "one"), errs.Conflict, object.BucketNotEmpty)
-	must(t, w.Configs.SetVersioning(ctx, alice, "one", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "one", object.VersioningEnabled))
 	del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "one", Key: "key"})
-	must(t, err)
+	testutil.Must(t, err)
 	wantErr(t, w.Buckets.DeleteBucket(ctx, alice, "one"), errs.Conflict, object.BucketNotEmpty)
 	for _, v := range []string{"null", del.VersionID} {
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "one", Key: "key", VersionID: v})
-		must(t, err)
+		testutil.Must(t, err)
 	}
-	must(t, w.Buckets.DeleteBucket(ctx, alice, "one"))
+	testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "one"))
 
 	// A new bucket with the same name has nothing of the deleted one.
 	b2, err := w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "one"})
-	must(t, err)
+	testutil.Must(t, err)
 	if b2.ID == b.ID || b2.Versioning != object.VersioningOff || b2.Tags != nil {
 		t.Errorf("%+v", b2)
 	}
@@ -131,16 +132,16 @@ func TestDeleteBucketGivesUploadsUp(t *testing.T) {
 	w.bucket("bkt")
 	for i := range 3 {
 		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: fmt.Sprint(i)})
-		must(t, err)
+		testutil.Must(t, err)
 		for n := range 4 {
 			_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: fmt.Sprint(i), UploadID: u.UploadID, PartNumber: n + 1,
 				Body: bytes.NewReader(make([]byte, 2*blobSize)), Size: 2 * blobSize})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	}
-	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+	testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 	entries, err := w.Collector.Due(ctx, time.Now().Add(time.Minute), 100)
-	must(t, err)
+	testutil.Must(t, err)
 	refs := 0
 	for _, e := range entries {
 		refs += len(e.Refs)
@@ -167,12 +168,12 @@ func TestBucketLimit(t *testing.T) {
 		wantErr(t, err, errs.Limit, object.TooManyBuckets)
 		_, err = w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: fmt.Sprint("bobs-", round%2)})
 		if round < 2 {
-			must(t, err)
+			testutil.Must(t, err)
 		} else {
 			wantErr(t, err, errs.Exists, object.BucketOwned)
 		}
-		must(t, w.Buckets.DeleteBucket(ctx, alice, "b-1"))
-		must(t, w.Buckets.DeleteBucket(ctx, alice, "b-2"))
+		testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "b-1"))
+		testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "b-2"))
 	}
 	_, err := w.Buckets.HeadBucket(ctx, alice, "b-3")
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
@@ -186,10 +187,10 @@ func TestListBuckets(t *testing.T) {
 			in.Region = "eu-west-1"
 		}
 		_, err := w.Buckets.CreateBucket(ctx, alice, in)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err := w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "aaz"})
-	must(t, err)
+	testutil.Must(t, err)
 	for _, c := range []struct {
 		in   object.ListBucketsInput
 		want string
@@ -209,7 +210,7 @@ func TestListBuckets(t *testing.T) {
 		{object.ListBucketsInput{Prefix: "x"}, "", ""},
 	} {
 		page, err := w.Buckets.ListBuckets(ctx, alice, c.in)
-		must(t, err)
+		testutil.Must(t, err)
 		var names []string
 		for _, b := range page.Buckets {
 			names = append(names, b.Name)
@@ -228,7 +229,7 @@ func TestBucketTags(t *testing.T) {
 	_, err := w.Buckets.BucketTagging(ctx, alice, "bkt")
 	wantErr(t, err, errs.NotFound, object.NoSuchTagSet)
 	want := []tagging.Tag{{Key: "z", Value: "1"}, {Key: "a", Value: ""}}
-	must(t, w.Buckets.PutBucketTagging(ctx, alice, "bkt", want))
+	testutil.Must(t, w.Buckets.PutBucketTagging(ctx, alice, "bkt", want))
 	got, err := w.Buckets.BucketTagging(ctx, alice, "bkt")
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("%v %v", got, err)
@@ -237,7 +238,7 @@ func TestBucketTags(t *testing.T) {
 	if err != nil || len(page.Buckets[0].Tags) != 2 {
 		t.Errorf("%+v %v", page, err)
 	}
-	must(t, w.Buckets.DeleteBucketTagging(ctx, alice, "bkt"))
+	testutil.Must(t, w.Buckets.DeleteBucketTagging(ctx, alice, "bkt"))
 	_, err = w.Buckets.BucketTagging(ctx, alice, "bkt")
 	wantErr(t, err, errs.NotFound, object.NoSuchTagSet)
 	wantErr(t, w.Buckets.PutBucketTagging(ctx, alice, "bkt", make([]tagging.Tag, 51)), errs.Invalid, object.BadRequest)
@@ -250,16 +251,16 @@ func TestBucketTags(t *testing.T) {
 func TestSecondNodeFollows(t *testing.T) {
 	w := newWorld(t)
 	other, err := object.Open(ctx, w.cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	defer other.Close()
 	w.bucket("bkt")
 	put := func(s *object.Service) (*object.PutResult, error) {
 		return s.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: strings.NewReader("x"), Size: 1})
 	}
 	_, err = put(other)
-	must(t, err)
+	testutil.Must(t, err)
 	// The next write already uses the new state, because its commit depends on the bucket state.
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	res, err := put(other)
 	if err != nil || res.VersionID == "" || res.VersionID == "null" {
 		t.Errorf("%+v %v", res, err)
@@ -267,26 +268,26 @@ func TestSecondNodeFollows(t *testing.T) {
 	// A delete of a missing key commits nothing, but must know the current state nevertheless: here it creates a delete
 	// marker.
 	third, err := object.Open(ctx, w.cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	defer third.Close()
 	w.bucket("bkt2")
 	_, err = third.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt2", Key: "k"})
-	must(t, err)
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt2", object.VersioningEnabled))
+	testutil.Must(t, err)
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt2", object.VersioningEnabled))
 	if del, err := third.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt2", Key: "k"}); err != nil || !del.DeleteMarker {
 		t.Errorf("%+v %v", del, err)
 	}
 	for _, v := range []string{"null", res.VersionID} {
 		_, err = other.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "k", VersionID: v})
-		must(t, err)
+		testutil.Must(t, err)
 	}
-	must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+	testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 	_, err = put(other)
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 	_, err = other.List(ctx, alice, &object.ListInput{Bucket: "bkt", MaxKeys: 1})
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 	_, err = other.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "bkt"})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = put(w.Service)
 	wantErr(t, err, errs.Denied, "AccessDenied")
 }

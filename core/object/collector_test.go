@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestCollectorWaitsForReaders checks that a body can be read completely if its version is overwritten after it was opened.
@@ -19,7 +20,7 @@ func TestCollectorWaitsForReaders(t *testing.T) {
 			data := body(n, n)
 			w.put("bkt", "key", data)
 			res, err := w.Get(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "key"})
-			must(t, err)
+			testutil.Must(t, err)
 			w.put("bkt", "key", []byte("new"))
 			time.Sleep(2 * time.Millisecond)
 			if left := w.collect(0); left != n/blobSize {
@@ -61,7 +62,7 @@ func TestCollectorWaitsForWriters(t *testing.T) {
 		w := newWorld(t, smallBlobs)
 		w.bucket("bkt")
 		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp"})
-		must(t, err)
+		testutil.Must(t, err)
 		data := body(1, 8*blobSize)
 		for _, part := range []bool{false, true} {
 			g := &gatedReader{Reader: bytes.NewReader(data), half: len(data) / 2, reached: make(chan struct{}), goOn: make(chan struct{})}
@@ -81,13 +82,13 @@ func TestCollectorWaitsForWriters(t *testing.T) {
 				t.Error("the pieces of an upload under way were collected")
 			}
 			close(g.goOn)
-			must(t, <-done)
+			testutil.Must(t, <-done)
 		}
 		w.collect(0)
 		w.wantBody("bkt", "key", "", data)
 		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp", UploadID: u.UploadID,
 			Parts: []object.CompletePart{{Number: 1, ETag: etagOf(data)}}})
-		must(t, err)
+		testutil.Must(t, err)
 		w.collect(0)
 		w.wantBody("bkt", "mp", "", data)
 	})
@@ -102,12 +103,12 @@ func TestGracePeriodKeepsBlobs(t *testing.T) {
 		w.put("bkt", "key", body(1, 3*blobSize))
 		w.put("bkt", "key", nil)
 		entries, err := w.Collector.Due(ctx, time.Now(), 10)
-		must(t, err)
+		testutil.Must(t, err)
 		if len(entries) != 0 {
 			t.Errorf("due at once: %v", entries)
 		}
 		entries, err = w.Collector.Due(ctx, time.Now().Add(2*time.Hour), 10)
-		must(t, err)
+		testutil.Must(t, err)
 		if len(entries) != 1 || len(entries[0].Refs) != 3 {
 			t.Errorf("due: %v", entries)
 		}

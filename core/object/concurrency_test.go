@@ -11,6 +11,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/repair"
 )
 
@@ -83,7 +84,7 @@ func TestWritersOfOneKey(t *testing.T) {
 	w.bucket("bkt")
 	for _, v := range []object.Versioning{object.VersioningOff, object.VersioningEnabled, object.VersioningSuspended} {
 		if v != object.VersioningOff {
-			must(t, w.Configs.SetVersioning(ctx, alice, "bkt", v))
+			testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", v))
 		}
 		var mu sync.Mutex
 		last := time.Time{}
@@ -102,13 +103,13 @@ func TestWritersOfOneKey(t *testing.T) {
 			}
 		})
 		_, res, err := w.get("bkt", "key", "")
-		must(t, err)
+		testutil.Must(t, err)
 		if res.LastModified.Before(last) {
 			t.Errorf("the last write has the time %v, another had %v", res.LastModified, last)
 		}
 	}
 	u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
-	must(t, err)
+	testutil.Must(t, err)
 	if u.Objects != 96+1 { // 96 versions and one null version
 		t.Errorf("usage %+v", u)
 	}
@@ -147,9 +148,9 @@ func TestDeleteBucketOrPut(t *testing.T) {
 		}
 		for i := 1; i < 5; i++ {
 			_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: name, Key: fmt.Sprint("k", i)})
-			must(t, err)
+			testutil.Must(t, err)
 		}
-		must(t, w.Buckets.DeleteBucket(ctx, alice, name))
+		testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, name))
 	}
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left", left)
@@ -164,7 +165,7 @@ func TestCompleteOrUploadPart(t *testing.T) {
 	for round := range 40 {
 		key := fmt.Sprint("k", round)
 		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
-		must(t, err)
+		testutil.Must(t, err)
 		upload := func(n, seed int) ([]byte, string, error) {
 			data := body(seed, 100+seed)
 			res, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: n,
@@ -175,7 +176,7 @@ func TestCompleteOrUploadPart(t *testing.T) {
 			return data, res.ETag, nil
 		}
 		one, etag, err := upload(1, 1)
-		must(t, err)
+		testutil.Must(t, err)
 		completed := false
 		together(4, func(i int) {
 			if i == 0 {
@@ -192,7 +193,7 @@ func TestCompleteOrUploadPart(t *testing.T) {
 			}
 		})
 		if !completed {
-			must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", key, u.UploadID))
+			testutil.Must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", key, u.UploadID))
 			continue
 		}
 		w.wantBody("bkt", key, "", one)
@@ -200,7 +201,7 @@ func TestCompleteOrUploadPart(t *testing.T) {
 		wantErr(t, err, errs.NotFound, object.NoSuchUpload)
 	}
 	use, err := w.Quotas.UsageOf(ctx, alice, "bkt")
-	must(t, err)
+	testutil.Must(t, err)
 	if left := w.collect(0); int64(left) != use.Objects || use.Uploads != 0 || use.UploadBytes != 0 {
 		t.Errorf("%d blobs left for %+v", left, use)
 	}
@@ -295,7 +296,7 @@ func TestCreateBucketOnce(t *testing.T) {
 			p = bob
 		}
 		page, err := w.Buckets.ListBuckets(ctx, p, object.ListBucketsInput{})
-		must(t, err)
+		testutil.Must(t, err)
 		n += len(page.Buckets)
 	}
 	if n != 10 {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var crashes = flag.Int("crashes", 8, "power cuts of the crash test")
@@ -226,13 +227,13 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 		wantBlobs += v.blobs
 	}
 	got, err := w.Quotas.UsageOf(ctx, alice, "bkt")
-	must(t, err)
+	testutil.Must(t, err)
 	ups, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 1000})
-	must(t, err)
+	testutil.Must(t, err)
 	want.Uploads = int64(len(ups.Uploads))
 	for _, u := range ups.Uploads {
 		parts, err := w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
-		must(t, err)
+		testutil.Must(t, err)
 		for _, p := range parts.Parts {
 			want.UploadBytes += p.Size
 			wantBlobs += piecesOf(int(p.Size), c.sealed)
@@ -295,7 +296,7 @@ func TestBucketsThroughPowerCuts(t *testing.T) {
 		time.Sleep(time.Duration(r.IntN(20)) * time.Millisecond)
 		after := openWorld(t, fs.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: r.IntN(101), RNG: r}), smallBlobs)
 		page, err := after.Buckets.ListBuckets(ctx, alice, object.ListBucketsInput{})
-		must(t, err)
+		testutil.Must(t, err)
 		listed := map[string]bool{}
 		for _, b := range page.Buckets {
 			listed[b.Name] = true
@@ -307,10 +308,10 @@ func TestBucketsThroughPowerCuts(t *testing.T) {
 				t.Errorf("%s: head says %v, listed %v", name, err, listed[name])
 			}
 			if err == nil {
-				must(t, after.Buckets.DeleteBucket(ctx, alice, name))
+				testutil.Must(t, after.Buckets.DeleteBucket(ctx, alice, name))
 			}
 			after.bucket(name)
-			must(t, after.Buckets.DeleteBucket(ctx, alice, name))
+			testutil.Must(t, after.Buckets.DeleteBucket(ctx, alice, name))
 		}
 		if left := after.collect(0); left != 0 {
 			t.Errorf("%d blobs left without buckets", left)

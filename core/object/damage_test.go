@@ -14,6 +14,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -51,13 +52,13 @@ func TestBlobDeviceFull(t *testing.T) {
 	wantErr(t, err, errs.NotFound, object.NoSuchKey)
 	w.wantBody("bkt", "before", "", body(1, 5000))
 	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "before"})
-	must(t, err)
+	testutil.Must(t, err)
 	w.put("bkt", "small", []byte("in the store"))
 }
 
 func eachBlob(t *testing.T, w *world, f func(blobref.Ref)) {
 	t.Helper()
-	must(t, w.dev.Each(ctx, 0, 0, func(in blob.Info) error { f(in.Ref); return nil }))
+	testutil.Must(t, w.dev.Each(ctx, 0, 0, func(in blob.Info) error { f(in.Ref); return nil }))
 }
 
 // TestMissingBlob checks that an object with a missing blob is reported as damaged and never returned incompletely.
@@ -68,7 +69,7 @@ func TestMissingBlob(t *testing.T) {
 	w.put("bkt", "gone", body(2, 2*blobSize))
 	var refs []blobref.Ref
 	eachBlob(t, w, func(ref blobref.Ref) { refs = append(refs, ref) })
-	must(t, w.pool.Delete(ctx, refs...))
+	testutil.Must(t, w.pool.Delete(ctx, refs...))
 	for _, key := range []string{"key", "gone"} {
 		_, _, err := w.get("bkt", key, "")
 		if errs.KindOf(err) != errs.Corrupt {
@@ -82,7 +83,7 @@ func TestMissingBlob(t *testing.T) {
 			t.Errorf("copy of %s: %v", key, err)
 		}
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: key})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 }
 
@@ -92,11 +93,11 @@ func TestNewerSchema(t *testing.T) {
 	w.bucket("bkt")
 	w.put("bkt", "key", []byte("x"))
 	b, err := w.Buckets.HeadBucket(ctx, alice, "bkt")
-	must(t, err)
+	testutil.Must(t, err)
 	found := false
 	for shard := kv.Shard(1); int(shard) < w.store.Shards(); shard++ {
 		view, err := w.store.View(ctx, shard)
-		must(t, err)
+		testutil.Must(t, err)
 		it := view.Scan(kv.ScanOptions{Lower: []byte("O"), Upper: []byte("P")})
 		if it.First() {
 			found = true
@@ -106,7 +107,7 @@ func TestNewerSchema(t *testing.T) {
 				var batch kv.Batch
 				batch.Put(row, value)
 				_, err := w.store.Commit(ctx, shard, &batch)
-				must(t, err)
+				testutil.Must(t, err)
 				_, _, err = w.get("bkt", "key", "")
 				if errs.KindOf(err) != errs.Corrupt || !strings.Contains(err.Error(), "newer") {
 					t.Errorf("read of %s: %v", b.ID, err)
@@ -121,8 +122,8 @@ func TestNewerSchema(t *testing.T) {
 				}
 			}()
 		}
-		must(t, it.Close())
-		must(t, view.Close())
+		testutil.Must(t, it.Close())
+		testutil.Must(t, view.Close())
 	}
 	if !found {
 		t.Error("no record found")

@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestDefaultStorageClass checks that all kinds of writes use the new default storage class after a change, unless the
@@ -20,10 +21,10 @@ func TestDefaultStorageClass(t *testing.T) {
 	w.bucket("plain")
 	w.put("plain", "cold", []byte("x"))
 	started := w.begin("before", func(*object.CreateUploadInput) {})
-	must(t, w.Configs.PutDefaultStorageClass(ctx, alice, "bkt", "INTELLIGENT_TIERING"))
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
-	must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
-	must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Objects: 100}))
+	testutil.Must(t, w.Configs.PutDefaultStorageClass(ctx, alice, "bkt", "INTELLIGENT_TIERING"))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
+	testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Objects: 100}))
 	w.close()
 	w = openWorld(t, fs)
 	defer w.close()
@@ -32,16 +33,16 @@ func TestDefaultStorageClass(t *testing.T) {
 	for _, in := range []object.PutInput{{Key: "form", Form: true}, {Key: "named", StorageClass: "STANDARD"}} {
 		in.Bucket, in.Body, in.Size = "bkt", strings.NewReader("x"), 1
 		_, err := w.Put(ctx, alice, &in)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "plain", SrcKey: "cold", Bucket: "bkt", Key: "copy"})
-	must(t, err)
+	testutil.Must(t, err)
 	complete := func(key, id string) {
 		t.Helper()
 		part, err := w.part(key, id, 1, []byte("x"))
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: key, UploadID: id, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	complete("before", started)
 	complete("parts", w.begin("parts", func(*object.CreateUploadInput) {}))

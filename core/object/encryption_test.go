@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var customer = &object.CustomerKey{1, 2, 3, 31: 9}
@@ -48,7 +49,7 @@ func TestEncryptedBodiesRoundTrip(t *testing.T) {
 							in.Size = -1
 						}
 						put, err := w.Put(ctx, alice, in)
-						must(t, err)
+						testutil.Must(t, err)
 						if put.Encryption.Method != enc.Method || put.Size != int64(size) {
 							t.Errorf("put = %+v", put)
 						}
@@ -82,7 +83,7 @@ func readRanges(t *testing.T, w *world, in *object.GetInput, data []byte) {
 		asked := *in
 		asked.Range = r
 		res, err := w.Get(ctx, alice, &asked)
-		must(t, err)
+		testutil.Must(t, err)
 		want := data[res.Offset : res.Offset+res.Length]
 		var got []byte
 		if i%2 == 0 {
@@ -92,8 +93,8 @@ func readRanges(t *testing.T, w *world, in *object.GetInput, data []byte) {
 			_, err = res.Body.WriteTo(&b)
 			got = b.Bytes()
 		}
-		must(t, err)
-		must(t, res.Body.Close())
+		testutil.Must(t, err)
+		testutil.Must(t, res.Body.Close())
 		if !bytes.Equal(got, want) || res.Size != size {
 			t.Fatalf("range %+v: %d bytes of size %d, want %d of %d", r, len(got), res.Size, len(want), size)
 		}
@@ -106,7 +107,7 @@ func TestEncryptedMultipart(t *testing.T) {
 			w := newWorld(t, evenBlobs, func(c *object.Config) { c.MinPartSize = 1 })
 			w.bucket("bkt")
 			up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "k", Encryption: enc})
-			must(t, err)
+			testutil.Must(t, err)
 			if up.Encryption.Method != enc.Method {
 				t.Errorf("upload = %+v", up.Encryption)
 			}
@@ -116,27 +117,27 @@ func TestEncryptedMultipart(t *testing.T) {
 				data := body(i, size)
 				part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "k", UploadID: up.UploadID, PartNumber: 3*i + 1,
 					Body: bytes.NewReader(data), Size: int64(size), Customer: enc.Customer})
-				must(t, err)
+				testutil.Must(t, err)
 				whole = append(whole, data...)
 				complete.Parts = append(complete.Parts, object.CompletePart{Number: 3*i + 1, ETag: part.ETag})
 			}
 			res, err := w.Uploads.CompleteUpload(ctx, alice, complete)
-			must(t, err)
+			testutil.Must(t, err)
 			if res.Encryption.Method != enc.Method {
 				t.Errorf("completed = %+v", res.Encryption)
 			}
 			readRanges(t, w, &object.GetInput{Bucket: "bkt", Key: "k", Customer: enc.Customer}, whole)
 			part, err := w.Get(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "k", PartNumber: 7, Customer: enc.Customer})
-			must(t, err)
+			testutil.Must(t, err)
 			got, err := io.ReadAll(part.Body)
-			must(t, err)
-			must(t, part.Body.Close())
+			testutil.Must(t, err)
+			testutil.Must(t, part.Body.Close())
 			if !bytes.Equal(got, body(2, 65521)) {
 				t.Error("the third part reads otherwise")
 			}
 			// The copy is encrypted with a new data key, or not at all.
 			_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "k", SrcCustomer: enc.Customer, Bucket: "bkt", Key: "copy"})
-			must(t, err)
+			testutil.Must(t, err)
 			readRanges(t, w, &object.GetInput{Bucket: "bkt", Key: "copy"}, whole)
 			if left := w.collect(1 << 62); left == 0 {
 				t.Error("no blobs are left")
@@ -150,11 +151,11 @@ func TestEncryptedMultipart(t *testing.T) {
 func find(t *testing.T, fs vfs.FS, dir string, needle []byte) bool {
 	t.Helper()
 	names, err := fs.List(dir)
-	must(t, err)
+	testutil.Must(t, err)
 	for _, n := range names {
 		path := fs.PathJoin(dir, n)
 		info, err := fs.Stat(path)
-		must(t, err)
+		testutil.Must(t, err)
 		if info.IsDir() {
 			if find(t, fs, path, needle) {
 				return true
@@ -162,10 +163,10 @@ func find(t *testing.T, fs vfs.FS, dir string, needle []byte) bool {
 			continue
 		}
 		f, err := fs.Open(path)
-		must(t, err)
+		testutil.Must(t, err)
 		data, err := io.ReadAll(f)
-		must(t, err)
-		must(t, f.Close())
+		testutil.Must(t, err)
+		testutil.Must(t, f.Close())
 		if bytes.Contains(data, needle) {
 			return true
 		}
@@ -200,9 +201,9 @@ func TestStoredBytesTellNothing(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWorld(t, fs)
 	w.bucket("bkt")
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	w.bucket("default")
-	must(t, w.Configs.PutBucketEncryption(ctx, alice, "default", object.BucketEncryption{Method: object.EncryptKMS}))
+	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "default", object.BucketEncryption{Method: object.EncryptKMS}))
 	needle := func() []byte {
 		b := make([]byte, 24)
 		rand.Read(b)
@@ -219,18 +220,18 @@ func TestStoredBytesTellNothing(t *testing.T) {
 	put := func(bucket, name string, enc object.Encryption, data []byte) {
 		t.Helper()
 		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: bucket, Key: name, Body: bytes.NewReader(data), Size: int64(len(data)), Encryption: enc})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	parts := func(name string, enc object.Encryption, complete bool) {
 		t.Helper()
 		up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: name, Encryption: enc})
-		must(t, err)
+		testutil.Must(t, err)
 		data := secret(100_000)
 		part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: name, UploadID: up.UploadID, PartNumber: 1, Body: bytes.NewReader(data), Size: int64(len(data)), Customer: enc.Customer})
-		must(t, err)
+		testutil.Must(t, err)
 		if complete {
 			_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: name, UploadID: up.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	}
 	made := 0
@@ -248,7 +249,7 @@ func TestStoredBytesTellNothing(t *testing.T) {
 		parts(name+"-parts", enc, true)
 		parts(name+"-left", enc, false)
 		_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: name + "-large", SrcCustomer: enc.Customer, Bucket: "default", Key: name + "-copy"})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	put("default", "silent", object.Encryption{}, secret(100))
 	for _, size := range []int{100, 200_000} {
@@ -291,7 +292,7 @@ func TestStoredBytesTellNothing(t *testing.T) {
 	w = openWorld(t, fs)
 	search("after a restart")
 	_, err := w.keys.RotateKey(ctx, alice.AccountID, kms.ManagedKey)
-	must(t, err)
+	testutil.Must(t, err)
 	search("after a rotation")
 	w.close()
 }
@@ -301,7 +302,7 @@ func TestEncryptedObjectsSurviveRotationAndRestart(t *testing.T) {
 	w := openWorld(t, fs)
 	w.bucket("bkt")
 	k, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID, Alias: "mine"})
-	must(t, err)
+	testutil.Must(t, err)
 	data := body(1, 300_000)
 	for i, name := range []string{kms.ManagedKey, k.ARN} {
 		for round := range 3 {
@@ -310,9 +311,9 @@ func TestEncryptedObjectsSurviveRotationAndRestart(t *testing.T) {
 				enc = object.Encryption{Method: object.EncryptKMS, KeyID: "alias/mine"}
 			}
 			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: fmt.Sprint(i, round), Body: bytes.NewReader(data), Size: int64(len(data)), Encryption: enc})
-			must(t, err)
+			testutil.Must(t, err)
 			_, err = w.keys.RotateKey(ctx, alice.AccountID, name)
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	}
 	w.close()
@@ -324,7 +325,7 @@ func TestEncryptedObjectsSurviveRotationAndRestart(t *testing.T) {
 		}
 	}
 	_, err = w.keys.SetEnabled(ctx, alice.AccountID, k.ID, false)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.Get(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "1 0"})
 	reason(t, err, kms.Disabled)
 	if _, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "1 0"}); err != nil {
@@ -338,12 +339,12 @@ func TestCustomerKeysAreChecked(t *testing.T) {
 	wrong := &object.CustomerKey{7}
 	enc := methods["SSE-C"]
 	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(body(1, 10)), Size: 10, Encryption: enc})
-	must(t, err)
+	testutil.Must(t, err)
 	w.put("bkt", "plain", body(1, 10))
 	up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "u", Encryption: enc})
-	must(t, err)
+	testutil.Must(t, err)
 	plain, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "p"})
-	must(t, err)
+	testutil.Must(t, err)
 	part := func(key, id string, c *object.CustomerKey) error {
 		_, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: id, PartNumber: 1,
 			Body: bytes.NewReader(body(1, 10)), Size: 10, Customer: c})
@@ -400,7 +401,7 @@ func TestBucketEncryption(t *testing.T) {
 	_, err := w.Configs.BucketEncryption(ctx, alice, "bkt")
 	reason(t, err, object.NoSuchEncryption)
 	on := object.BucketEncryption{Method: object.EncryptKMS, BucketKey: true, BlockCustomer: true}
-	must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", on))
+	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", on))
 	if got, err := w.Configs.BucketEncryption(ctx, alice, "bkt"); err != nil || got != on {
 		t.Errorf("configuration = %+v, %v", got, err)
 	}
@@ -409,7 +410,7 @@ func TestBucketEncryption(t *testing.T) {
 		t.Errorf("put = %+v", res.Encryption)
 	}
 	head, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "k"})
-	must(t, err)
+	testutil.Must(t, err)
 	if head.Encryption != res.Encryption {
 		t.Errorf("head = %+v, put %+v", head.Encryption, res.Encryption)
 	}
@@ -429,11 +430,11 @@ func TestBucketEncryption(t *testing.T) {
 		}
 	}
 	// The versioning state is stored in the same row.
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	if got, err := w.Configs.BucketEncryption(ctx, alice, "bkt"); err != nil || got != on {
 		t.Errorf("after versioning: %+v, %v", got, err)
 	}
-	must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{}))
+	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{}))
 	if v, err := w.Configs.BucketVersioning(ctx, alice, "bkt"); err != nil || v != object.VersioningEnabled {
 		t.Errorf("versioning = %v, %v", v, err)
 	}
@@ -446,7 +447,7 @@ func TestBucketEncryption(t *testing.T) {
 	_, err = w.Configs.BucketEncryption(ctx, alice, "bkt")
 	reason(t, err, object.AccessDenied)
 	k, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "c", Body: bytes.NewReader(nil),
 		Encryption: object.Encryption{Method: object.EncryptKMS, KeyID: k.ID}})
 	reason(t, err, object.AccessDenied)
@@ -459,7 +460,7 @@ func TestEncryptionTurnedOnDuringWrite(t *testing.T) {
 	w.bucket("bkt")
 	data := body(1, 100)
 	turn := readerFunc(func(p []byte) (int, error) {
-		must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
+		testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{Method: object.EncryptS3}))
 		return 0, io.EOF
 	})
 	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: io.MultiReader(bytes.NewReader(data), turn), Size: 100})

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestGetPart reads parts of uploads in progress, of completed uploads, and of uploads whose parts are replaced or that are
@@ -29,7 +30,7 @@ func TestGetPart(t *testing.T) {
 			var parts []object.CompletePart
 			for n, data := range [][]byte{one, two} {
 				res, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "k", UploadID: id, PartNumber: n + 1, Body: bytes.NewReader(data), Size: int64(len(data)), Customer: enc.Customer})
-				must(t, err)
+				testutil.Must(t, err)
 				parts = append(parts, object.CompletePart{Number: n + 1, ETag: res.ETag})
 			}
 			if enc.Customer != nil {
@@ -40,15 +41,15 @@ func TestGetPart(t *testing.T) {
 			for _, completed := range []bool{false, true} {
 				if completed {
 					_, err := w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "k", UploadID: id, Parts: parts})
-					must(t, err)
+					testutil.Must(t, err)
 				}
 				got, res, err := read(object.GetPartInput{UploadID: id, PartNumber: 1})
-				must(t, err)
+				testutil.Must(t, err)
 				if got != string(one) || res.ETag != parts[0].ETag || res.Completed != completed || res.Encryption.Method != enc.Method || res.Size != int64(len(one)) {
 					t.Errorf("completed %t: %d bytes, %+v", completed, len(got), res)
 				}
 				got, res, err = read(object.GetPartInput{UploadID: id, PartNumber: 1, Range: object.Range{Kind: object.RangeFromTo, First: blobSize - 1, Last: 3 * blobSize}})
-				must(t, err)
+				testutil.Must(t, err)
 				if got != string(one[blobSize-1:3*blobSize+1]) || !res.Partial || res.Checksums != nil {
 					t.Errorf("range, completed %t: %d bytes, %+v", completed, len(got), res)
 				}
@@ -60,11 +61,11 @@ func TestGetPart(t *testing.T) {
 
 	id := w.begin("k", func(*object.CreateUploadInput) {})
 	_, err := w.part("k", id, 1, body(3, 2*blobSize))
-	must(t, err)
+	testutil.Must(t, err)
 	res, err := w.Uploads.GetPart(ctx, alice, &object.GetPartInput{Bucket: "bkt", Key: "k", UploadID: id, PartNumber: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.part("k", id, 1, []byte("in its place"))
-	must(t, err)
+	testutil.Must(t, err)
 	time.Sleep(2 * w.cfg.Grace)
 	w.collect(0)
 	if got := text(res.Body); got != string(body(3, 2*blobSize)) {
@@ -74,7 +75,7 @@ func TestGetPart(t *testing.T) {
 	_, _, err = read(object.GetPartInput{UploadID: id, PartNumber: 1})
 	wantErr(t, err, errs.Denied, "AccessDenied")
 	w.rules.set()
-	must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "k", id))
+	testutil.Must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "k", id))
 	_, _, err = read(object.GetPartInput{UploadID: id, PartNumber: 1})
 	wantErr(t, err, errs.NotFound, object.NoSuchUpload)
 }

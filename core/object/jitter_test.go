@@ -9,6 +9,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -63,7 +64,7 @@ func TestUnknownOutcomes(t *testing.T) {
 	cfg := w.cfg
 	cfg.Store = unsureStore{w.store, rand.New(rand.NewPCG(1, 2))}
 	s, err := object.Open(ctx, cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	defer s.Close()
 	sure := *w
 	sure.Service = s

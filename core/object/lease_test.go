@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -21,11 +22,11 @@ func withTwoNodes(t *testing.T, test func(t *testing.T, w *world, other *object.
 		open := func(node string) *object.Service {
 			w.cfg.Node = node
 			s, err := object.Open(ctx, w.cfg)
-			must(t, err)
+			testutil.Must(t, err)
 			t.Cleanup(func() { _ = s.Close() })
 			return s
 		}
-		must(t, w.Close())
+		testutil.Must(t, w.Close())
 		w.Service = open("collector")
 		test(t, w, open("other"))
 	})
@@ -36,7 +37,7 @@ func (w *world) awaitRenewal() {
 	seen := map[kv.Index]bool{}
 	for len(seen) < 3 {
 		v, err := w.store.Get(ctx, kv.Control, []byte("s3.rother"))
-		must(w.t, err)
+		testutil.Must(w.t, err)
 		seen[v.Revision] = true
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -47,7 +48,7 @@ func TestReaderOnAnotherNodeKeepsItsBlobs(t *testing.T) {
 		want := body(1, 200<<10)
 		w.put("bucket", "k", want)
 		res, err := other.Get(ctx, alice, &object.GetInput{Bucket: "bucket", Key: "k"})
-		must(t, err)
+		testutil.Must(t, err)
 		defer res.Body.Close()
 		w.put("bucket", "k", nil)
 		w.awaitRenewal()
@@ -55,7 +56,7 @@ func TestReaderOnAnotherNodeKeepsItsBlobs(t *testing.T) {
 		if got, err := io.ReadAll(res.Body); err != nil || !bytes.Equal(got, want) {
 			t.Errorf("read after the collector ran: %d bytes, %v; want the whole body", len(got), err)
 		}
-		must(t, other.Close()) // the node dies with its lease
+		testutil.Must(t, other.Close()) // the node dies with its lease
 		time.Sleep(w.cfg.Grace)
 		if n := w.collect(time.Nanosecond); n != 0 {
 			t.Errorf("collector after the lease expired: %d blobs left, want 0", n)
@@ -68,7 +69,7 @@ func TestWriterOnAnotherNodeKeepsItsBlobs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withTwoNodes(t, func(t *testing.T, w *world, other *object.Service) {
 				if name == "cut off" {
-					must(t, other.Close()) // the lease of this write never reaches the store
+					testutil.Must(t, other.Close()) // the lease of this write never reaches the store
 				}
 				want := body(1, 4<<20)
 				r, client := io.Pipe()
@@ -82,7 +83,7 @@ func TestWriterOnAnotherNodeKeepsItsBlobs(t *testing.T) {
 					t.Error("collector during the write: no blobs left, want those written so far")
 				}
 				_, _ = client.Write(want[3<<20:])
-				must(t, errors.Join(client.Close(), <-done))
+				testutil.Must(t, errors.Join(client.Close(), <-done))
 				w.wantBody("bucket", "k", "", want)
 			})
 		})

@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/lifecycle"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // testDay is the length of a day for tests that start lifecycle passes themselves. It ends almost immediately.
@@ -32,7 +33,7 @@ func (w *world) putRules(bucket string, rules ...bucketconfig.LifecycleRule) {
 			rules[i].Filter = &bucketconfig.Filter{}
 		}
 	}
-	must(w.t, w.Configs.PutLifecycle(ctx, alice, bucket, &bucketconfig.Lifecycle{Rules: rules}))
+	testutil.Must(w.t, w.Configs.PutLifecycle(ctx, alice, bucket, &bucketconfig.Lifecycle{Rules: rules}))
 }
 
 // pass waits for a few days and runs a lifecycle pass.
@@ -40,14 +41,14 @@ func (w *world) pass() lifecycle.Result {
 	w.t.Helper()
 	time.Sleep(10 * testDay)
 	r, err := w.Lifecycle.RunOnce(ctx)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	return r
 }
 
 func (w *world) versionsOf(bucket string) (out []string) {
 	w.t.Helper()
 	page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: bucket, MaxKeys: 1000})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	for _, e := range page.Entries {
 		s := e.Key
 		if e.DeleteMarker {
@@ -71,7 +72,7 @@ func wantList(t *testing.T, got []string, want ...string) {
 func (w *world) versioned(name string) {
 	w.t.Helper()
 	w.bucket(name)
-	must(w.t, w.Configs.SetVersioning(ctx, alice, name, object.VersioningEnabled))
+	testutil.Must(w.t, w.Configs.SetVersioning(ctx, alice, name, object.VersioningEnabled))
 }
 
 func TestLifecycleFilters(t *testing.T) {
@@ -81,7 +82,7 @@ func TestLifecycleFilters(t *testing.T) {
 		past := time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
 		put := func(key string, size int, tags ...tagging.Tag) {
 			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: key, Body: bytes.NewReader(make([]byte, size)), Size: int64(size), Tags: tags})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		put("a/old", 1)
 		put("b/small", 10)
@@ -134,7 +135,7 @@ func TestLifecycleVersions(t *testing.T) {
 			t.Errorf("%d blobs left", left)
 		}
 		u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
-		must(t, err)
+		testutil.Must(t, err)
 		if u != (object.Usage{}) {
 			t.Errorf("%+v", u)
 		}
@@ -146,9 +147,9 @@ func TestLifecycleSuspended(t *testing.T) {
 		w := lifecycleWorld(t)
 		w.bucket("bkt")
 		w.put("bkt", "null", []byte("1"))
-		must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+		testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 		w.put("bkt", "real", []byte("2"))
-		must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
+		testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
 		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
 		w.pass()
 		// The null version of "null" was replaced by a null marker. The version of "real" remains below the new marker.
@@ -160,7 +161,7 @@ func TestLifecycleLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lifecycleWorld(t)
 		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
-		must(t, err)
+		testutil.Must(t, err)
 		for i, l := range []object.ObjectLock{
 			{Hold: object.HoldOn},
 			{Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}},
@@ -168,7 +169,7 @@ func TestLifecycleLock(t *testing.T) {
 			{},
 		} {
 			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: fmt.Sprint(i), Body: bytes.NewReader(nil), Lock: l})
-			must(t, err)
+			testutil.Must(t, err)
 			w.put("bkt", fmt.Sprint(i), nil)
 		}
 		w.putRules("bkt", bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
@@ -185,17 +186,17 @@ func TestLifecycleUploads(t *testing.T) {
 		w.bucket("bkt")
 		for _, key := range []string{"a/1", "a/2", "b/1"} {
 			u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: key})
-			must(t, err)
+			testutil.Must(t, err)
 			_, err = w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: key, UploadID: u.UploadID, PartNumber: 1,
 				Body: bytes.NewReader(make([]byte, 20<<10)), Size: 20 << 10})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, AbortDays: ptr(1)})
 		if r := w.pass(); r.Aborted != 2 {
 			t.Errorf("%+v", r)
 		}
 		page, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
-		must(t, err)
+		testutil.Must(t, err)
 		if len(page.Uploads) != 1 || page.Uploads[0].Key != "b/1" {
 			t.Errorf("%+v", page.Uploads)
 		}
@@ -222,7 +223,7 @@ func TestLifecycleTransitions(t *testing.T) {
 		}
 		classes := func() (out []string) {
 			page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 10})
-			must(t, err)
+			testutil.Must(t, err)
 			for _, e := range page.Entries {
 				out = append(out, e.Key+" "+e.StorageClass)
 			}
@@ -303,23 +304,23 @@ func TestLifecycleManyAndRestart(t *testing.T) {
 	w.cfg.Workers = true
 	for range 20 {
 		time.Sleep(2 * testDay)
-		must(t, w.Service.Close())
+		testutil.Must(t, w.Service.Close())
 		var err error
 		w.Service, err = object.Open(ctx, w.cfg)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	w.pass()
 	w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)}, Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(7)}})
 	w.pass()
 	page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", Prefix: "many", MaxKeys: 1000})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(page.Entries) != 8 {
 		t.Errorf("%d versions of the key with many", len(page.Entries))
 	}
 	if page, err = w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", Prefix: "k00001", MaxKeys: 1000}); err != nil || len(page.Entries) != 2 {
 		t.Errorf("%+v %v", page, err)
 	}
-	must(t, w.Configs.DeleteBucketConfig(ctx, alice, "bkt", object.ConfigLifecycle))
+	testutil.Must(t, w.Configs.DeleteBucketConfig(ctx, alice, "bkt", object.ConfigLifecycle))
 	if r := w.pass(); r.Buckets != 0 {
 		t.Errorf("without rules: %+v", r)
 	}
@@ -340,7 +341,7 @@ func TestArchivedObjectIsReadableOnlyAfterRestore(t *testing.T) {
 		w.bucket("bkt")
 		for _, class := range []string{"", "DEEP_ARCHIVE"} {
 			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k" + class, Body: bytes.NewReader([]byte("x")), Size: 1, StorageClass: class})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		in := &object.RestoreInput{Bucket: "bkt", Key: "kDEEP_ARCHIVE", Days: 2}
 		_, _, err := w.get("bkt", in.Key, "")
@@ -371,7 +372,7 @@ func TestArchivedObjectIsReadableOnlyAfterRestore(t *testing.T) {
 			t.Errorf("%+v %v", res, err)
 		}
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: in.Key, Bucket: "bkt", Key: "copy"})
-		must(t, err)
+		testutil.Must(t, err)
 		w.wantBody("bkt", "copy", "", []byte("x"))
 	})
 }
@@ -398,10 +399,10 @@ func TestLifecycleDefaultMinimum(t *testing.T) {
 			w.put("bkt", "small", []byte("x"))
 			conf := &bucketconfig.Lifecycle{MinimumSize: c.config, Rules: []bucketconfig.LifecycleRule{{Enabled: true, Filter: &bucketconfig.Filter{},
 				Transitions: []bucketconfig.Transition{{Days: ptr(1), Class: c.class}}}}}
-			must(t, w.Configs.PutLifecycle(ctx, alice, "bkt", conf))
+			testutil.Must(t, w.Configs.PutLifecycle(ctx, alice, "bkt", conf))
 			w.pass()
 			res, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "small"})
-			must(t, err)
+			testutil.Must(t, err)
 			if res.StorageClass != c.want {
 				t.Errorf("%s: %q, want %q", name, res.StorageClass, c.want)
 			}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // A listing of many folders that is repeated shows each change at once, and is not taken for another one.
@@ -13,11 +14,11 @@ func TestRepeatedListingOfPrefixesIsCurrent(t *testing.T) {
 	w := newWorld(t)
 	put := func(bucket, key string) {
 		_, err := w.Put(ctx, alice, &object.PutInput{Bucket: bucket, Key: key, Body: bytes.NewReader(nil)})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	for _, bucket := range []string{"one", "two"} {
 		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: bucket})
-		must(t, err)
+		testutil.Must(t, err)
 		for n := range 100 {
 			put(bucket, fmt.Sprintf("%s%02d-x/k", bucket, n))
 		}
@@ -26,7 +27,7 @@ func TestRepeatedListingOfPrefixesIsCurrent(t *testing.T) {
 		t.Helper()
 		for range 2 {
 			page, err := w.List(ctx, alice, &in)
-			must(t, err)
+			testutil.Must(t, err)
 			if got := page.CommonPrefixes; len(got) != count || got[0] != first || page.Truncated != (count == in.MaxKeys) || page.Next != got[count-1] {
 				t.Fatalf("%+v: %+v", in, page)
 			}
@@ -43,6 +44,6 @@ func TestRepeatedListingOfPrefixesIsCurrent(t *testing.T) {
 	put("one", "a/k")
 	want(all, "a/", 101)
 	_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "one", Key: "a/k"})
-	must(t, err)
+	testutil.Must(t, err)
 	want(all, "one00-x/", 100)
 }

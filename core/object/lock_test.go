@@ -10,20 +10,21 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // lockWorld returns a store with a bucket "lck" that has object lock enabled.
 func lockWorld(t *testing.T) *world {
 	w := newWorld(t)
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
-	must(t, err)
+	testutil.Must(t, err)
 	return w
 }
 
 func (w *world) putLocked(key string, l object.ObjectLock) string {
 	w.t.Helper()
 	res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "lck", Key: key, Body: bytes.NewReader([]byte("data")), Size: 4, Lock: l})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	return res.VersionID
 }
 
@@ -74,7 +75,7 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 			denied(t, w.deleteVersion("key", v, false))
 		},
 		"delete below a marker": func(t *testing.T, w *world, v string, _ object.ObjectLock) {
-			must(t, w.deleteVersion("key", "", false))
+			testutil.Must(t, w.deleteVersion("key", "", false))
 			denied(t, w.deleteVersion("key", v, false))
 		},
 		"overwrite": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
@@ -82,16 +83,16 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 		},
 		"copy onto": func(t *testing.T, w *world, v string, _ object.ObjectLock) {
 			_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "lck", SrcKey: "key", SrcVersionID: v, Bucket: "lck", Key: "key", ReplaceMetadata: true})
-			must(t, err)
+			testutil.Must(t, err)
 		},
 		"complete an upload onto": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
 			u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "key"})
-			must(t, err)
+			testutil.Must(t, err)
 			p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "key", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1})
-			must(t, err)
+			testutil.Must(t, err)
 			_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "key", UploadID: u.UploadID,
 				Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
-			must(t, err)
+			testutil.Must(t, err)
 		},
 		"rename away": func(t *testing.T, w *world, _ string, _ object.ObjectLock) {
 			wantErr(t, w.Rename(ctx, alice, &object.RenameInput{Bucket: "lck", Source: "key", Key: "elsewhere"}), errs.NotImplemented, object.NotImplemented)
@@ -126,7 +127,7 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 		},
 		"change the tags": func(t *testing.T, w *world, v string, _ object.ObjectLock) {
 			_, err := w.PutTagging(ctx, alice, "lck", "key", v, tags(1))
-			must(t, err)
+			testutil.Must(t, err)
 		},
 	} {
 		for kind, l := range locks {
@@ -149,11 +150,11 @@ func TestLockOfNullVersion(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("lck")
 	w.put("lck", "key", []byte("data"))
-	must(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningSuspended))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningSuspended))
 	wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}), errs.Conflict, object.InvalidBucketState)
-	must(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningEnabled))
-	must(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}))
-	must(t, w.PutLegalHold(ctx, alice, "lck", "key", "null", object.HoldOn))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "lck", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.PutLockConfig(ctx, alice, "lck", object.LockConfig{Enabled: true}))
+	testutil.Must(t, w.PutLegalHold(ctx, alice, "lck", "key", "null", object.HoldOn))
 	w.put("lck", "key", []byte("newer"))
 	wantErr(t, w.deleteVersion("key", "null", true), errs.Denied, object.AccessDenied)
 	w.wantBody("lck", "key", "null", []byte("data"))
@@ -162,16 +163,16 @@ func TestLockOfNullVersion(t *testing.T) {
 func TestGovernanceBypass(t *testing.T) {
 	w := lockWorld(t)
 	v := w.putLocked("key", lockedBy(object.LockGovernance, time.Hour))
-	must(t, w.retain("key", v, object.LockGovernance, time.Now().Add(2*time.Hour), false)) // a longer retention is always allowed
+	testutil.Must(t, w.retain("key", v, object.LockGovernance, time.Now().Add(2*time.Hour), false)) // a longer retention is always allowed
 	wantErr(t, w.retain("key", v, object.LockCompliance, time.Now().Add(3*time.Hour), false), errs.Denied, object.AccessDenied)
-	must(t, w.retain("key", v, object.LockGovernance, time.Now().Add(time.Minute), true))
-	must(t, w.deleteVersion("key", v, true))
+	testutil.Must(t, w.retain("key", v, object.LockGovernance, time.Now().Add(time.Minute), true))
+	testutil.Must(t, w.deleteVersion("key", v, true))
 
 	v = w.putLocked("key", lockedBy(object.LockGovernance, time.Hour))
-	must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "lck", Key: "key", VersionID: v, BypassGovernance: true}))
+	testutil.Must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "lck", Key: "key", VersionID: v, BypassGovernance: true}))
 	_, err := w.Retention(ctx, alice, "lck", "key", v)
 	wantErr(t, err, errs.NotFound, object.NoSuchObjectLock)
-	must(t, w.deleteVersion("key", v, false))
+	testutil.Must(t, w.deleteVersion("key", v, false))
 }
 
 func TestRetentionEnds(t *testing.T) {
@@ -183,7 +184,7 @@ func TestRetentionEnds(t *testing.T) {
 		if r, err := w.Retention(ctx, alice, "lck", "key", v); err != nil || r.Mode != object.LockCompliance {
 			t.Errorf("%+v %v", r, err)
 		}
-		must(t, w.deleteVersion("key", v, false))
+		testutil.Must(t, w.deleteVersion("key", v, false))
 	})
 }
 
@@ -203,7 +204,7 @@ func TestDefaultRetention(t *testing.T) {
 		wantErr(t, w.Configs.PutLockConfig(ctx, alice, "lck", c), errs.Invalid, object.InvalidArgument)
 	}
 	days := object.LockConfig{Enabled: true, Mode: object.LockCompliance, Days: 2}
-	must(t, w.Configs.PutLockConfig(ctx, alice, "lck", days))
+	testutil.Must(t, w.Configs.PutLockConfig(ctx, alice, "lck", days))
 	if c, err := w.Configs.LockConfig(ctx, alice, "lck"); err != nil || c != days {
 		t.Errorf("%+v %v", c, err)
 	}
@@ -217,21 +218,21 @@ func TestDefaultRetention(t *testing.T) {
 	w.put("lck", "put", []byte("x"))
 	near("put", 48*time.Hour)
 	_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "lck", SrcKey: "put", Bucket: "lck", Key: "copy"})
-	must(t, err)
+	testutil.Must(t, err)
 	near("copy", 48*time.Hour)
 	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "mp"})
-	must(t, err)
+	testutil.Must(t, err)
 	p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "mp", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("p")), Size: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "mp", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
-	must(t, err)
+	testutil.Must(t, err)
 	near("mp", 48*time.Hour)
 	w.putLocked("own", lockedBy(object.LockCompliance, 5*time.Hour))
 	near("own", 5*time.Hour)
 	// A delete marker is not an object and never has a retention.
 	res, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "lck", Key: "put"})
-	must(t, err)
-	must(t, w.deleteVersion("put", res.VersionID, false))
+	testutil.Must(t, err)
+	testutil.Must(t, w.deleteVersion("put", res.VersionID, false))
 	near("put", 48*time.Hour)
 }
 
@@ -261,7 +262,7 @@ func TestLockPermissionsAndRestart(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWorld(t, fs)
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
-	must(t, err)
+	testutil.Must(t, err)
 	l := lockedBy(object.LockCompliance, time.Hour)
 	l.Hold = object.HoldOn
 	v := w.putLocked("key", l)
@@ -300,7 +301,7 @@ func TestLockPermissionsAndRestart(t *testing.T) {
 	w.close()
 	w = openWorld(t, fs)
 	defer w.close()
-	must(t, w.PutLegalHold(ctx, alice, "lck", "key", v, object.HoldOff))
+	testutil.Must(t, w.PutLegalHold(ctx, alice, "lck", "key", v, object.HoldOff))
 	if h, err := w.LegalHold(ctx, alice, "lck", "key", v); err != nil || h != object.HoldOff {
 		t.Errorf("%v %v", h, err)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 )
 
@@ -13,7 +14,7 @@ func TestListingsThatLoseTheirView(t *testing.T) {
 	store := new(kvtest.Lossy)
 	w := newWorld(t, func(c *object.Config) { store.Store, c.Store = c.Store, store })
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
-	must(t, err)
+	testutil.Must(t, err)
 	for name, list := range map[string]func() error{
 		"objects": func() error { _, err := w.List(ctx, alice, &object.ListInput{Bucket: "bkt", MaxKeys: 9}); return err },
 		"versions": func() error {
@@ -29,7 +30,7 @@ func TestListingsThatLoseTheirView(t *testing.T) {
 			store.LoseAfter(reads)
 			err := list()
 			if !store.Lost() {
-				must(t, err)
+				testutil.Must(t, err)
 				break
 			}
 			if errs.KindOf(err) != errs.Unavailable {

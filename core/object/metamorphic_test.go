@@ -42,7 +42,7 @@ func TestResponsesEqualThoseOfTheModel(t *testing.T) {
 			defer func() { p.w.close() }()
 			p.m.locked = i%4 == 3
 			_, err := p.w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: p.m.locked})
-			must(t, err)
+			testutil.Must(t, err)
 			if p.m.locked {
 				p.m.versioning = object.VersioningEnabled
 			}
@@ -425,7 +425,7 @@ func (p *program) listVersions() {
 	p.say("list versions %+v", in)
 	for range 5 {
 		page, err := p.w.ListVersions(ctx, alice, &in)
-		must(p.t, err)
+		testutil.Must(p.t, err)
 		want := p.m.listVersions(in)
 		var got []string
 		for _, e := range page.Entries {
@@ -657,13 +657,13 @@ func (p *program) verify() {
 		p.t.Errorf("verify: %d keys listed, want %d", len(page.Entries), len(want.keys))
 	}
 	ups, err := p.w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 1000})
-	must(p.t, err)
+	testutil.Must(p.t, err)
 	if len(ups.Uploads) != len(p.m.uploads) || !sort.SliceIsSorted(ups.Uploads, func(i, j int) bool { return ups.Uploads[i].Key < ups.Uploads[j].Key }) {
 		p.t.Errorf("verify: uploads %+v, want %d", ups.Uploads, len(p.m.uploads))
 	}
 	for _, u := range ups.Uploads {
 		parts, err := p.w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
-		must(p.t, err)
+		testutil.Must(p.t, err)
 		if len(parts.Parts) != len(p.m.uploads[u.UploadID].parts) {
 			p.t.Errorf("verify: parts %+v", parts.Parts)
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/checksum"
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func (w *world) begin(key string, change func(*object.CreateUploadInput)) string {
@@ -19,7 +20,7 @@ func (w *world) begin(key string, change func(*object.CreateUploadInput)) string
 		change(in)
 	}
 	u, err := w.Uploads.CreateUpload(ctx, alice, in)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	return u.UploadID
 }
 
@@ -44,7 +45,7 @@ func TestMultipartAsAtAmazon(t *testing.T) {
 	for _, p := range []struct{ n, size int }{{2, object.MinPartSize}, {5, object.MinPartSize + 1}, {10000, 77}} {
 		data := body(p.n, p.size)
 		res, err := w.part("key", id, p.n, data)
-		must(t, err)
+		testutil.Must(t, err)
 		if res.ETag != etagOf(data) || len(res.Checksums) != 0 {
 			t.Errorf("%+v", res)
 		}
@@ -53,7 +54,7 @@ func TestMultipartAsAtAmazon(t *testing.T) {
 		list = append(list, object.CompletePart{Number: p.n, ETag: `"` + res.ETag + `"`})
 	}
 	_, err := w.part("key", id, 7, make([]byte, 100)) // not in the list of the completion
-	must(t, err)
+	testutil.Must(t, err)
 	_, _, err = w.get("bkt", "key", "")
 	wantErr(t, err, errs.NotFound, object.NoSuchKey)
 
@@ -104,7 +105,7 @@ func TestMultipartAsAtAmazon(t *testing.T) {
 		in.Checksum = &object.Checksum{Algorithm: checksum.CRC64NVME, Value: sumOf(checksum.CRC64NVME, string(whole))}
 		in.Conditions.IfNoneMatch = "*"
 	})
-	must(t, err)
+	testutil.Must(t, err)
 	if want := fmt.Sprintf("%x-3", h.Sum(nil)); res.ETag != want || res.Checksums[0].Value != sumOf(checksum.CRC64NVME, string(whole)) {
 		t.Errorf("%+v, want %s", res, want)
 	}
@@ -121,7 +122,7 @@ func TestMultipartAsAtAmazon(t *testing.T) {
 
 	for _, n := range []int{2, 5, 10000} {
 		data, res, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: n})
-		must(t, err)
+		testutil.Must(t, err)
 		if etagOf(data) != bare(list, n) || !res.Partial || res.PartsCount != 3 || len(res.Checksums) != 0 {
 			t.Errorf("part %d: %d bytes %+v", n, len(data), res)
 		}
@@ -172,7 +173,7 @@ func TestUploadChecksums(t *testing.T) {
 				wantErr(t, err, errs.Invalid, object.InvalidRequest)
 				continue
 			}
-			must(t, err)
+			testutil.Must(t, err)
 			want, _ := a.MultipartType(typ)
 			if u.ChecksumAlgorithm != a || u.ChecksumType != want {
 				t.Errorf("%v %v: %+v", a, typ, u)
@@ -183,7 +184,7 @@ func TestUploadChecksums(t *testing.T) {
 			for i, data := range [][]byte{one, two} {
 				sum := sumOf(a, string(data))
 				res, err := w.part("k", u.UploadID, i+1, data, object.ChecksumSpec{Algorithm: a, Value: sum})
-				must(t, err)
+				testutil.Must(t, err)
 				if len(res.Checksums) != 1 || res.Checksums[0].Value != sum {
 					t.Errorf("%v: part %+v", a, res)
 				}
@@ -202,9 +203,9 @@ func TestUploadChecksums(t *testing.T) {
 				t.Errorf("%+v %v", page, err)
 			}
 			res, err := w.Uploads.CompleteUpload(ctx, alice, complete)
-			must(t, err)
+			testutil.Must(t, err)
 			v, err := checksum.OfParts(a, want, parts)
-			must(t, err)
+			testutil.Must(t, err)
 			if res.Checksums[0] != (object.Checksum{Algorithm: a, Type: want, Value: v.String()}) {
 				t.Errorf("%v %v: %+v, want %v", a, typ, res.Checksums, v)
 			}
@@ -235,10 +236,10 @@ func TestUploadParts(t *testing.T) {
 	}
 	for _, n := range []int{1, 3, 5, 7} {
 		_, err := w.part("key", id, n, body(n, 3000))
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	_, err := w.part("key", id, 3, body(33, 10)) // replaces the first one
-	must(t, err)
+	testutil.Must(t, err)
 	in := &object.ListPartsInput{Bucket: "bkt", Key: "key", UploadID: id, Max: 3}
 	page, err := w.Uploads.ListParts(ctx, alice, in)
 	if err != nil || len(page.Parts) != 3 || !page.Truncated || page.Next != 5 || page.Parts[1].Size != 10 || page.Parts[0].Checksums != nil {
@@ -256,7 +257,7 @@ func TestUploadParts(t *testing.T) {
 	if page, err = w.Uploads.ListParts(ctx, alice, in); err != nil || len(page.Parts) != 0 || page.Truncated {
 		t.Errorf("%+v %v", page, err)
 	}
-	must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id))
+	testutil.Must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id))
 	wantErr(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id), errs.NotFound, object.NoSuchUpload)
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left", left)
@@ -302,13 +303,13 @@ func TestUploadPartCopy(t *testing.T) {
 	ci := in()
 	ci.SrcRange = object.Range{Kind: object.RangeFromTo, First: 1000, Last: 4999}
 	res, err := w.Uploads.UploadPartCopy(ctx, alice, ci)
-	must(t, err)
+	testutil.Must(t, err)
 	if res.ETag != etagOf(src[1000:]) || res.Size != 4000 {
 		t.Errorf("%+v", res)
 	}
 	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "key", UploadID: id,
 		Parts: []object.CompletePart{{Number: 1, ETag: res.ETag}}})
-	must(t, err)
+	testutil.Must(t, err)
 	w.wantBody("bkt", "key", "", src[1000:])
 	// An object with a single part: the part has the checksum of the whole object.
 	_, got, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: 1})
@@ -351,7 +352,7 @@ func TestListUploads(t *testing.T) {
 	} {
 		c.in.Bucket = "bkt"
 		page, err := w.Uploads.ListUploads(ctx, alice, &c.in)
-		must(t, err)
+		testutil.Must(t, err)
 		if !slices.Equal(names(page), c.want) || page.Truncated != c.truncated {
 			t.Errorf("%+v: %q %v, want %q %v", c.in, names(page), page.Truncated, c.want, c.truncated)
 		}
@@ -360,7 +361,7 @@ func TestListUploads(t *testing.T) {
 	var got []string
 	for range 10 {
 		page, err := w.Uploads.ListUploads(ctx, alice, &in)
-		must(t, err)
+		testutil.Must(t, err)
 		got = append(got, names(page)...)
 		if !page.Truncated {
 			break

@@ -16,6 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // publisher is a Publisher that stores all messages.
@@ -113,38 +114,38 @@ func TestNotifications(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := notifyWorld(t)
 		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
-		must(t, err)
+		testutil.Must(t, err)
 		all := target("all", "s3:ObjectCreated:*", "s3:ObjectRemoved:*", "s3:ObjectTagging:*", "s3:ObjectRestore:*", "s3:ObjectRetention:Put")
 		all.Suffix = ptr("k")
 		logs := target("logs", "s3:ObjectCreated:Put")
 		logs.ARN, logs.Prefix, logs.Suffix = hookARN+"2", ptr("logs/"), ptr(".txt")
-		must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{all, logs}}, false))
+		testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{all, logs}}, false))
 		wantList(t, p.wait(t, 2), "s3:TestEvent", "2s3:TestEvent")
 
 		w.put("bkt", "a b&k", []byte("12345"))
 		w.put("bkt", "logs/x.txt", nil)
 		w.put("bkt", "logs/x.csv", nil)
 		_, err = w.PutTagging(ctx, alice, "bkt", "a b&k", "", []tagging.Tag{{Key: "a", Value: "b"}})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = w.DeleteTagging(ctx, alice, "bkt", "a b&k", "")
-		must(t, err)
-		must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "bkt", Key: "a b&k", Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}}))
+		testutil.Must(t, err)
+		testutil.Must(t, w.PutRetention(ctx, alice, &object.RetentionInput{Bucket: "bkt", Key: "a b&k", Retention: object.Retention{Mode: object.LockGovernance, Until: time.Now().Add(time.Hour)}}))
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "a b&k", Bucket: "bkt", Key: "copy.k"})
-		must(t, err)
+		testutil.Must(t, err)
 		u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "mp.k"})
-		must(t, err)
+		testutil.Must(t, err)
 		part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader([]byte("123")), Size: 3})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "mp.k", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
-		must(t, err)
+		testutil.Must(t, err)
 		del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k"})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "mp.k", VersionID: del.VersionID})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "cold.k", Body: bytes.NewReader(nil), StorageClass: "GLACIER"})
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = w.RestoreObject(ctx, alice, &object.RestoreInput{Bucket: "bkt", Key: "cold.k", Days: 1})
-		must(t, err)
+		testutil.Must(t, err)
 
 		var queue []string
 		for _, m := range p.wait(t, 14)[2:] {
@@ -178,7 +179,7 @@ func TestNotifications(t *testing.T) {
 		}
 
 		// Without a target, no messages are sent.
-		must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{}, false))
+		testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{}, false))
 		w.put("bkt", "silent.k", nil)
 		time.Sleep(50 * time.Millisecond)
 		if got := p.wait(t, 14); len(got) != 14 {
@@ -193,16 +194,16 @@ func TestNotificationsSurvive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := notifyWorld(t)
 		w.bucket("bkt")
-		must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("q", "s3:ObjectCreated:*", "s3:LifecycleExpiration:*")}}, true))
+		testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{target("q", "s3:ObjectCreated:*", "s3:LifecycleExpiration:*")}}, true))
 		p.setDown(true)
 		for i := range 100 {
 			w.put("bkt", fmt.Sprintf("k%03d", i), nil)
 		}
-		must(t, w.Service.Close())
+		testutil.Must(t, w.Service.Close())
 		p.setDown(false)
 		var err error
 		w.Service, err = object.Open(ctx, w.cfg)
-		must(t, err)
+		testutil.Must(t, err)
 		got := p.wait(t, 100)
 		for i := range 100 {
 			if want := fmt.Sprintf("q ObjectCreated:Put k%03d 0", i); got[i] != want {
@@ -213,7 +214,7 @@ func TestNotificationsSurvive(t *testing.T) {
 		past := time.Date(1990, 1, 1, 0, 0, 0, 0, time.UTC)
 		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Date: &past}})
 		_, err = w.Lifecycle.RunOnce(ctx)
-		must(t, err)
+		testutil.Must(t, err)
 		got = p.wait(t, 200)
 		if got[100] != "q LifecycleExpiration:Delete k000" {
 			t.Errorf("%q", got[100])
@@ -222,8 +223,8 @@ func TestNotificationsSurvive(t *testing.T) {
 		p.setDown(true)
 		w.put("bkt", "last", nil)
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "last"})
-		must(t, err)
-		must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+		testutil.Must(t, err)
+		testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 		time.Sleep(time.Second) // an attempt that is already running may still succeed, which is correct
 		p.setDown(false)
 		time.Sleep(1500 * time.Millisecond)
@@ -246,7 +247,7 @@ func TestNotificationRefusals(t *testing.T) {
 	wantErr(t, w.Configs.PutNotifications(ctx, bob, "bkt", &bucketconfig.Notifications{}, false), errs.Denied, "AccessDenied")
 	p.setDown(true)
 	wantErr(t, put(a), errs.Invalid, object.InvalidArgument)
-	must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{a}}, true))
+	testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{a}}, true))
 	n, err := w.Configs.Notifications(ctx, alice, "bkt")
 	if err != nil || len(n.Targets) != 1 || n.Targets[0].ID != "a" {
 		t.Errorf("%+v %v", n, err)

@@ -11,21 +11,22 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestBucketQuota(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.MinPartSize = 1 })
 	w.bucket("bkt")
-	must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Objects: 3, Bytes: 1000}))
+	testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Objects: 3, Bytes: 1000}))
 	put := func(key string, size int) error {
 		_, err := w.tryPut("bkt", key, body(1, size), object.WriteConditions{})
 		return err
 	}
-	must(t, put("a", 600))
+	testutil.Must(t, put("a", 600))
 	reason(t, put("b", 401), object.QuotaExceeded)
-	must(t, put("b", 400))
-	must(t, put("a", 500)) // replaces the larger one
-	must(t, put("c", 100))
+	testutil.Must(t, put("b", 400))
+	testutil.Must(t, put("a", 500)) // replaces the larger one
+	testutil.Must(t, put("c", 100))
 	reason(t, put("d", 0), object.QuotaExceeded) // exceeds the number of objects
 	reason(t, put("c", 101), object.QuotaExceeded)
 	reason(t, put("c", 20_000), object.QuotaExceeded)
@@ -35,11 +36,11 @@ func TestBucketQuota(t *testing.T) {
 	_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "a", Bucket: "bkt", Key: "e"})
 	reason(t, err, object.QuotaExceeded)
 	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "c"})
-	must(t, err)
+	testutil.Must(t, err)
 
 	// Parts count towards the quota. So completing their upload needs no more of it.
 	up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "u"})
-	must(t, err)
+	testutil.Must(t, err)
 	part := func(n, size int) (*object.PutResult, error) {
 		return w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "u", UploadID: up.UploadID, PartNumber: n,
 			Body: bytes.NewReader(body(1, size)), Size: int64(size)})
@@ -47,25 +48,25 @@ func TestBucketQuota(t *testing.T) {
 	_, err = part(1, 101)
 	reason(t, err, object.QuotaExceeded)
 	p, err := part(1, 100)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = part(2, 1)
 	reason(t, err, object.QuotaExceeded)
 	reason(t, put("b", 401), object.QuotaExceeded)
 	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "u", UploadID: up.UploadID,
 		Parts: []object.CompletePart{{Number: 1, ETag: p.ETag}}})
-	must(t, err)
+	testutil.Must(t, err)
 
 	u, err := w.Quotas.BucketQuota(ctx, "bkt")
-	must(t, err)
+	testutil.Must(t, err)
 	if want := (object.Quota{Objects: 3, Bytes: 1000}); u.Quota != want || u.Used != want {
 		t.Errorf("quota = %+v", u)
 	}
 	// A full bucket can be emptied, with and without versioning.
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "u"})
-	must(t, err)
-	must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{}))
-	must(t, put("b", 4000))
+	testutil.Must(t, err)
+	testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{}))
+	testutil.Must(t, put("b", 4000))
 	if err := w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Bytes: -1}); errs.KindOf(err) != errs.Invalid {
 		t.Errorf("negative: %v", err)
 	}
@@ -80,10 +81,10 @@ func TestQuotasHoldAgainstWritersAtTheSameTime(t *testing.T) {
 			w.bucket("bkt-a")
 			w.bucket("bkt-b")
 			if of == "bucket" {
-				must(t, w.Quotas.SetBucketQuota(ctx, "bkt-a", object.Quota{Bytes: 1000}))
-				must(t, w.Quotas.SetBucketQuota(ctx, "bkt-b", object.Quota{Objects: 10}))
+				testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt-a", object.Quota{Bytes: 1000}))
+				testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt-b", object.Quota{Objects: 10}))
 			} else {
-				must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{Bytes: 2000, Objects: 20}))
+				testutil.Must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{Bytes: 2000, Objects: 20}))
 			}
 			var stored atomic.Int64
 			var wg sync.WaitGroup
@@ -117,31 +118,31 @@ func TestAccountQuota(t *testing.T) {
 		_, err := w.tryPut(bucket, key, body(1, size), object.WriteConditions{})
 		return err
 	}
-	must(t, put("bkt-a", "k", 600))
-	must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{Bytes: 1000}))
-	must(t, w.Quotas.SetAccountQuota(ctx, bob.AccountID, object.Quota{Bytes: 1}))
+	testutil.Must(t, put("bkt-a", "k", 600))
+	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{Bytes: 1000}))
+	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, bob.AccountID, object.Quota{Bytes: 1}))
 	reason(t, put("bkt-b", "k", 401), object.QuotaExceeded)
-	must(t, put("bkt-b", "k", 400))
+	testutil.Must(t, put("bkt-b", "k", 400))
 	reason(t, put("bkt-b", "l", 1), object.QuotaExceeded)
 	_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt-a", Key: "k"})
-	must(t, err)
-	must(t, put("bkt-b", "l", 600))
+	testutil.Must(t, err)
+	testutil.Must(t, put("bkt-b", "l", 600))
 	w.close()
 	w = openWorld(t, fs)
 	defer w.close()
 	reason(t, put("bkt-a", "m", 1), object.QuotaExceeded)
 	all, err := w.Quotas.List(ctx)
-	must(t, err)
+	testutil.Must(t, err)
 	if len(all) != 2 {
 		t.Errorf("quotas = %+v", all)
 	}
 	u, err := w.Quotas.AccountQuota(ctx, alice.AccountID)
-	must(t, err)
+	testutil.Must(t, err)
 	if u.Bytes != 1000 || u.Used.Bytes != 1000 || u.Used.Objects != 2 {
 		t.Errorf("quota = %+v", u)
 	}
-	must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{}))
-	must(t, put("bkt-a", "m", 1))
+	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{}))
+	testutil.Must(t, put("bkt-a", "m", 1))
 	if err := w.Quotas.SetAccountQuota(ctx, "x", object.Quota{Bytes: 1}); err == nil {
 		t.Error("an account that cannot be")
 	}
@@ -155,18 +156,18 @@ func TestNamedConfigurationIsNoQuota(t *testing.T) {
 	w.bucket("111122223333") // name with the form of an account ID
 	for _, b := range []string{"bkt", "111122223333"} {
 		for _, k := range []object.ConfigList{object.NamedAnalytics, object.NamedInventory, object.NamedMetrics, object.NamedTiering} {
-			must(t, w.Configs.PutConfigEntry(ctx, alice, b, k, "a", []byte("document")))
+			testutil.Must(t, w.Configs.PutConfigEntry(ctx, alice, b, k, "a", []byte("document")))
 		}
 	}
-	must(t, w.Quotas.SetAccountQuota(ctx, "111122223333", object.Quota{Objects: 7})) // makes the service read all quotas again
+	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, "111122223333", object.Quota{Objects: 7})) // makes the service read all quotas again
 	w.put("bkt", "k", []byte("x"))
 	all, err := w.Quotas.List(ctx)
-	must(t, err)
+	testutil.Must(t, err)
 	if len(all) != 1 || all[0].Account != "111122223333" || all[0].Objects != 7 {
 		t.Errorf("%+v", all)
 	}
 	page, err := w.Configs.ListConfigEntries(ctx, alice, "bkt", object.NamedMetrics, "")
-	must(t, err)
+	testutil.Must(t, err)
 	if len(page.IDs) != 1 {
 		t.Errorf("%+v", page)
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/collector"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -25,26 +26,26 @@ func TestReferencesNameEveryBlobInUse(t *testing.T) {
 	in := &object.CompleteInput{Bucket: "bkt", Key: "done", UploadID: id}
 	for n := 1; n <= 6; n++ {
 		res, err := w.part("done", id, n, body(n, blobSize+n))
-		must(t, err)
+		testutil.Must(t, err)
 		in.Parts = append(in.Parts, object.CompletePart{Number: n, ETag: res.ETag})
 	}
 	_, err := w.Uploads.CompleteUpload(ctx, alice, in)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.part("open", w.begin("open", nil), 3, body(9, 2*blobSize))
-	must(t, err)
+	testutil.Must(t, err)
 
 	stored, named := map[blobref.ID]bool{}, map[blobref.ID]bool{}
-	must(t, w.dev.Each(ctx, 0, 0, func(i blob.Info) error { stored[i.Ref.ID] = true; return nil }))
+	testutil.Must(t, w.dev.Each(ctx, 0, 0, func(i blob.Info) error { stored[i.Ref.ID] = true; return nil }))
 	keys := map[string]int{}
 	for shard := 1; shard < w.store.Shards(); shard++ {
 		v, err := w.store.View(ctx, kv.Shard(shard))
-		must(t, err)
-		must(t, collector.References(ctx, v, func(r collector.Reference) error {
+		testutil.Must(t, err)
+		testutil.Must(t, collector.References(ctx, v, func(r collector.Reference) error {
 			named[r.Ref.ID] = true
 			keys[r.Bucket+"/"+r.Key]++
 			return nil
 		}))
-		must(t, v.Close())
+		testutil.Must(t, v.Close())
 	}
 	if len(stored) < 20 || !maps.Equal(stored, named) {
 		t.Errorf("%d blobs are stored, %d are named", len(stored), len(named))

@@ -11,6 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func (w *world) rename(from, to string) error {
@@ -26,17 +27,17 @@ func TestRename(t *testing.T) {
 				data := body(1, size)
 				put, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "a", Body: bytes.NewReader(data), Size: int64(size), Encryption: enc,
 					Tags: []tagging.Tag{{Key: "t", Value: "v"}}, Metadata: []object.Meta{{Name: "m", Value: "n"}}})
-				must(t, err)
+				testutil.Must(t, err)
 				w.put("bkt", "b", body(2, 150_000)) // will be replaced
 				blobs := w.collect(1 << 62)
-				must(t, w.rename("a", "b"))
+				testutil.Must(t, w.rename("a", "b"))
 				_, _, err = w.get("bkt", "a", "")
 				reason(t, err, object.NoSuchKey)
 				res := w.wantBody("bkt", "b", "", data)
 				if res.ETag != put.ETag || !res.LastModified.Equal(put.LastModified) || len(res.Tags) != 1 || len(res.Metadata) != 1 {
 					t.Errorf("renamed = %+v", res.Info)
 				}
-				must(t, w.rename("b", "c"))
+				testutil.Must(t, w.rename("b", "c"))
 				w.put("bkt", "a", body(3, 10))
 				// Blobs have a back reference to the key that they were written for. They must not be removed when another
 				// key uses them after a rename.
@@ -46,14 +47,14 @@ func TestRename(t *testing.T) {
 				}
 				w.wantBody("bkt", "c", "", data)
 				w.wantBody("bkt", "a", "", body(3, 10))
-				must(t, w.rename("c", "a")) // the original key
+				testutil.Must(t, w.rename("c", "a")) // the original key
 				if left := w.collect(time.Nanosecond); left != want {
 					t.Errorf("%d blobs are left, want %d", left, want)
 				}
 				readRanges(t, w, &object.GetInput{Bucket: "bkt", Key: "a"}, data)
-				must(t, w.rename("a", "d"))
+				testutil.Must(t, w.rename("a", "d"))
 				_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "d"})
-				must(t, err)
+				testutil.Must(t, err)
 				if left := w.collect(time.Nanosecond); left != 0 {
 					t.Errorf("%d blobs are left", left)
 				}
@@ -61,7 +62,7 @@ func TestRename(t *testing.T) {
 				if err != nil || u != (object.Usage{}) {
 					t.Errorf("usage = %+v, %v", u, err)
 				}
-				must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
+				testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 			})
 		}
 	}
@@ -71,26 +72,26 @@ func TestRenameOfUpload(t *testing.T) {
 	w := newWorld(t, evenBlobs, func(c *object.Config) { c.MinPartSize = 1 })
 	w.bucket("bkt")
 	up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "a"})
-	must(t, err)
+	testutil.Must(t, err)
 	in := &object.CompleteInput{Bucket: "bkt", Key: "a", UploadID: up.UploadID}
 	var whole []byte
 	for n := 1; n <= 3; n++ {
 		data := body(n, 300_000)
 		p, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "a", UploadID: up.UploadID, PartNumber: n, Body: bytes.NewReader(data), Size: int64(len(data))})
-		must(t, err)
+		testutil.Must(t, err)
 		in.Parts = append(in.Parts, object.CompletePart{Number: n, ETag: p.ETag})
 		whole = append(whole, data...)
 	}
 	_, err = w.Uploads.CompleteUpload(ctx, alice, in)
-	must(t, err)
+	testutil.Must(t, err)
 	blobs := w.collect(1 << 62)
-	must(t, w.rename("a", "b"))
+	testutil.Must(t, w.rename("a", "b"))
 	if left := w.collect(time.Nanosecond); left != blobs {
 		t.Errorf("%d blobs are left, want %d", left, blobs)
 	}
 	w.wantBody("bkt", "b", "", whole)
 	// If versioning is enabled later, the renamed version remains as a noncurrent one.
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	w.put("bkt", "b", body(9, 10))
 	if left := w.collect(time.Nanosecond); left != blobs {
 		t.Errorf("%d blobs are left, want %d", left, blobs)
@@ -126,10 +127,10 @@ func TestRenameConditions(t *testing.T) {
 	}
 	reason(t, try(object.RenameInput{Source: "none", Key: "c"}), object.NoSuchKey)
 	reason(t, try(object.RenameInput{Source: "a", Key: "a"}), object.InvalidRequest)
-	must(t, try(object.RenameInput{Source: "a", Key: "b", SrcConditions: object.ReadConditions{IfMatch: []string{a.ETag}},
+	testutil.Must(t, try(object.RenameInput{Source: "a", Key: "b", SrcConditions: object.ReadConditions{IfMatch: []string{a.ETag}},
 		Conditions: object.ReadConditions{IfMatch: []string{b.ETag}}, Token: "t"}))
 	// The same request can be repeated with its token, but another request with the same token fails.
-	must(t, try(object.RenameInput{Source: "a", Key: "b", Token: "t"}))
+	testutil.Must(t, try(object.RenameInput{Source: "a", Key: "b", Token: "t"}))
 	reason(t, try(object.RenameInput{Source: "x", Key: "b", Token: "t"}), object.IdempotencyMismatch)
 	reason(t, try(object.RenameInput{Source: "a", Key: "b"}), object.NoSuchKey)
 	w.wantBody("bkt", "b", "", body(1, 10))
@@ -180,6 +181,6 @@ func TestRenameAgainstWriters(t *testing.T) {
 		}
 		w.wantBody("bkt", to[0], "", body(round, 100))
 		_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: to[0]})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 }

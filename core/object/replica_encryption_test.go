@@ -9,6 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 	"github.com/aureole-cloud/aureole/core/object/replication"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestReplicationKeepsEncryption checks that a replica has the same kind of encryption as the original, with the key of the
@@ -17,11 +18,11 @@ func TestReplicationKeepsEncryption(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, f := replicationWorld(t)
 		w.versioned("keyed")
-		must(t, w.Configs.PutBucketEncryption(ctx, alice, "keyed", object.BucketEncryption{Method: object.EncryptKMSTwice}))
+		testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "keyed", object.BucketEncryption{Method: object.EncryptKMSTwice}))
 		k, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID, Alias: "replicas"})
-		must(t, err)
+		testutil.Must(t, err)
 		other, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID, Alias: "originals"})
-		must(t, err)
+		testutil.Must(t, err)
 		var rules []bucketconfig.ReplicationRule
 		for _, to := range []string{"dst", "keyed", "away"} {
 			rules = append(rules, bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::" + to, KMS: true, KMSKey: "alias/replicas"})
@@ -42,7 +43,7 @@ func TestReplicationKeepsEncryption(t *testing.T) {
 		} {
 			text := []byte("the text of " + key)
 			_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: key, Body: bytes.NewReader(text), Size: int64(len(text)), Encryption: c.asked})
-			must(t, err)
+			testutil.Must(t, err)
 			w.status(key, object.ReplicationCompleted)
 			if got := w.wantBody("dst", key, "", text).Encryption; got.Method != c.dst || got.KeyID != c.key {
 				t.Errorf("%s here: %+v", key, got)
@@ -57,7 +58,7 @@ func TestReplicationKeepsEncryption(t *testing.T) {
 		// If the key does not exist, the replication fails. The replica must not be stored without encryption.
 		w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", KMS: true, KMSKey: "alias/nothing"})
 		_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "lost", Body: bytes.NewReader(nil), Encryption: object.Encryption{Method: object.EncryptKMS}})
-		must(t, err)
+		testutil.Must(t, err)
 		w.status("lost", object.ReplicationFailed)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/checksum"
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestReplicationOfUploads checks that the replica of a multipart upload has the same parts, ETag and checksum, with all
@@ -21,8 +22,8 @@ func TestReplicationOfUploads(t *testing.T) {
 	for _, b := range []string{"plain", "sealed", "keyed"} {
 		w.versioned(b)
 	}
-	must(t, w.Configs.PutBucketEncryption(ctx, alice, "sealed", object.BucketEncryption{Method: object.EncryptS3}))
-	must(t, w.Configs.PutBucketEncryption(ctx, alice, "keyed", object.BucketEncryption{Method: object.EncryptKMS}))
+	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "sealed", object.BucketEncryption{Method: object.EncryptS3}))
+	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "keyed", object.BucketEncryption{Method: object.EncryptKMS}))
 	w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::plain"}, bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::sealed"}, bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::keyed"})
 
 	parts := map[int][]byte{1: body(1, 300<<10), 2: body(2, 70), 7: body(3, 100<<10), 9: {}}
@@ -46,16 +47,16 @@ func TestReplicationOfUploads(t *testing.T) {
 			var head *object.GetResult
 			for range 2 { // so that one is noncurrent
 				u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "src", Key: c.name, ChecksumAlgorithm: c.algorithm, ChecksumType: c.typ, Encryption: c.enc})
-				must(t, err)
+				testutil.Must(t, err)
 				var list []object.CompletePart
 				for _, n := range numbers {
 					in := &object.PartInput{Bucket: "src", Key: c.name, UploadID: u.UploadID, PartNumber: n, Body: bytes.NewReader(parts[n]), Size: int64(len(parts[n]))}
 					p, err := w.Uploads.UploadPart(ctx, alice, in)
-					must(t, err)
+					testutil.Must(t, err)
 					list = append(list, object.CompletePart{Number: n, ETag: p.ETag, Checksums: p.Checksums})
 				}
 				made, err := w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "src", Key: c.name, UploadID: u.UploadID, Parts: list})
-				must(t, err)
+				testutil.Must(t, err)
 				versions = append(versions, made.VersionID)
 				head = w.status(c.name, object.ReplicationCompleted)
 			}
@@ -70,9 +71,9 @@ func TestReplicationOfUploads(t *testing.T) {
 						t.Errorf("%s: checksums %v, want %v", dst, got.Checksums, head.Checksums)
 					}
 					part, err := w.Get(ctx, alice, &object.GetInput{Bucket: dst, Key: c.name, VersionID: v, PartNumber: 7})
-					must(t, err)
+					testutil.Must(t, err)
 					data, err := io.ReadAll(part.Body)
-					must(t, errors.Join(err, part.Body.Close()))
+					testutil.Must(t, errors.Join(err, part.Body.Close()))
 					if !bytes.Equal(data, parts[7]) {
 						t.Errorf("%s: part 7 has %d bytes, or other ones", dst, len(data))
 					}

@@ -17,6 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/replication"
 	"github.com/aureole-cloud/aureole/core/object/storageclass"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // remoteStore is a Replicator that stores what it receives.
@@ -106,7 +107,7 @@ func (w *world) replicate(rules ...bucketconfig.ReplicationRule) {
 			rules[i].Markers = ptr(false)
 		}
 	}
-	must(w.t, w.Configs.PutReplication(ctx, alice, "src", &bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: rules}))
+	testutil.Must(w.t, w.Configs.PutReplication(ctx, alice, "src", &bucketconfig.Replication{Role: "arn:aws:iam::123456789012:role/r", Rules: rules}))
 }
 
 // status waits until the replication of a version has ended and returns the version.
@@ -114,7 +115,7 @@ func (w *world) status(key string, want object.ReplicationStatus) *object.GetRes
 	w.t.Helper()
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: key})
-		must(w.t, err)
+		testutil.Must(w.t, err)
 		if h.Replication == want {
 			return h
 		}
@@ -135,7 +136,7 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 		large := body(7, 300<<10)
 		res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "k", Body: bytes.NewReader(large), Size: int64(len(large)),
 			Metadata: []object.Meta{{Name: "a", Value: "b"}}, Tags: []tagging.Tag{{Key: "t", Value: "u"}}, Headers: object.Headers{ContentType: "text/x"}})
-		must(t, err)
+		testutil.Must(t, err)
 		h := w.status("k", object.ReplicationCompleted)
 		got := w.wantBody("dst", "k", res.VersionID, large)
 		if got.Replication != object.ReplicationReplica || got.VersionID != res.VersionID || !got.LastModified.Equal(h.LastModified) || got.StorageClass != "STANDARD_IA" ||
@@ -144,14 +145,14 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 		}
 		// Changed tags are replicated without a new version.
 		_, err = w.PutTagging(ctx, alice, "src", "k", "", []tagging.Tag{{Key: "new", Value: "tag"}})
-		must(t, err)
+		testutil.Must(t, err)
 		w.status("k", object.ReplicationCompleted)
 		if tags, _, err := w.Tagging(ctx, alice, "dst", "k", ""); err != nil || len(tags) != 1 || tags[0].Key != "new" {
 			t.Errorf("%v %v", tags, err)
 		}
 		// Archived objects are replicated without a restore.
 		_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "cold", Body: bytes.NewReader([]byte("cold")), Size: 4, StorageClass: "GLACIER"})
-		must(t, err)
+		testutil.Must(t, err)
 		w.status("cold", object.ReplicationCompleted)
 		w.wantBody("dst", "cold", "", []byte("cold")) // readable, because the replica has the storage class of the rule
 		// Uploads and copies are replicated too, and many writes of the same keys in the right order.
@@ -159,14 +160,14 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 			w.put("src", fmt.Sprintf("n%02d", i%10), []byte(fmt.Sprint(i)))
 		}
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "src", SrcKey: "k", Bucket: "src", Key: "copy"})
-		must(t, err)
+		testutil.Must(t, err)
 		w.status("copy", object.ReplicationCompleted)
 		for i := range 10 {
 			w.wantBody("dst", fmt.Sprintf("n%02d", i), "", []byte(fmt.Sprint(90+i)))
 		}
 		// A delete marker is replicated, but not the deletion of a version.
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "k"})
-		must(t, err)
+		testutil.Must(t, err)
 		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 			if _, _, err := w.get("dst", "k", ""); err != nil {
 				wantErr(t, err, errs.NotFound, object.MarkerNotFound)
@@ -177,7 +178,7 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 			}
 		}
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "k", VersionID: res.VersionID})
-		must(t, err)
+		testutil.Must(t, err)
 		w.wantBody("dst", "k", res.VersionID, large)
 		if left := w.collect(time.Hour); left == 0 {
 			t.Error("no blobs left")
@@ -213,17 +214,17 @@ func TestRemoteReplicationSurvivesOutagesAndRestarts(t *testing.T) {
 			}
 		}
 		// A restart does not lose pending replications.
-		must(t, w.Service.Close())
+		testutil.Must(t, w.Service.Close())
 		f.set(nil)
 		var err error
 		w.Service, err = object.Open(ctx, w.cfg)
-		must(t, err)
+		testutil.Must(t, err)
 		w.status("a/b/1", object.ReplicationCompleted)
 		_, err = w.PutTagging(ctx, alice, "src", "a/b/1", "", []tagging.Tag{{Key: "k", Value: "v"}})
-		must(t, err)
+		testutil.Must(t, err)
 		w.status("a/b/1", object.ReplicationCompleted)
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "a/b/1"})
-		must(t, err)
+		testutil.Must(t, err)
 		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 			f.mu.Lock()
 			log := slices.Clone(f.log)
@@ -280,9 +281,9 @@ func TestReplicationRefusals(t *testing.T) {
 	wantErr(t, w.Configs.PutReplication(ctx, bob, "src", &bucketconfig.Replication{}), errs.Denied, "AccessDenied")
 	_, err := w.Configs.Replication(ctx, alice, "src")
 	wantErr(t, err, errs.NotFound, object.NoSuchReplication)
-	must(t, put("src", fine))
-	must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningEnabled))
+	testutil.Must(t, put("src", fine))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningEnabled))
 	wantErr(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended), errs.Conflict, object.InvalidBucketState)
-	must(t, w.Configs.DeleteBucketConfig(ctx, alice, "src", object.ConfigReplication))
-	must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended))
+	testutil.Must(t, w.Configs.DeleteBucketConfig(ctx, alice, "src", object.ConfigReplication))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "src", object.VersioningSuspended))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 	"github.com/aureole-cloud/aureole/core/object/storageclass"
 	"github.com/aureole-cloud/aureole/core/object/tagging"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func tags(n int) (ts []tagging.Tag) {
@@ -90,7 +91,7 @@ func TestWhatMayBePut(t *testing.T) {
 			c.change(in)
 			_, err := w.Put(ctx, alice, in)
 			if c.reason == "" {
-				must(t, err)
+				testutil.Must(t, err)
 				if in.Body != nil && in.Size <= 4 {
 					w.wantBody("bkt", in.Key, "", []byte("data"))
 				}
@@ -136,7 +137,7 @@ func TestChecksumsAreKept(t *testing.T) {
 			data := body(n, n)
 			in := &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(data), Size: int64(n), Checksums: []object.ChecksumSpec{{Algorithm: a}}}
 			res, err := w.Put(ctx, alice, in)
-			must(t, err)
+			testutil.Must(t, err)
 			got := w.wantBody("bkt", "k", "", data)
 			want := object.Checksum{Algorithm: a, Type: checksum.FullObject, Value: sumOf(a, string(data))}
 			if len(res.Checksums) != 1 || res.Checksums[0] != want || got.Checksums[0] != want {
@@ -189,7 +190,7 @@ func TestReadConditions(t *testing.T) {
 		}
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", SrcConditions: c.cond, Bucket: "bkt", Key: "copy"})
 		if c.kind == 0 {
-			must(t, err)
+			testutil.Must(t, err)
 		} else {
 			wantErr(t, err, errs.Precondition, object.PreconditionFailed)
 		}
@@ -226,7 +227,7 @@ func TestRanges(t *testing.T) {
 			wantErr(t, err, errs.RangeUnsatisfied, object.InvalidRange)
 			continue
 		}
-		must(t, err)
+		testutil.Must(t, err)
 		if string(data) != c.want || !res.Partial || (res.Checksums != nil) != (len(data) == 10) {
 			t.Errorf("%+v: %q %+v", c.r, data, res)
 		}
@@ -258,10 +259,10 @@ func TestBodyReads(t *testing.T) {
 				in.Range = object.Range{Kind: object.RangeFrom, First: int64(off)}
 			}
 			res, err := w.Get(ctx, alice, in)
-			must(t, err)
+			testutil.Must(t, err)
 			return res.Body
 		}
-		must(t, iotest.TestReader(open(0), data))
+		testutil.Must(t, iotest.TestReader(open(0), data))
 		for _, off := range []int{0, 1, n / 2} {
 			if off > 0 && off >= n {
 				continue
@@ -277,11 +278,11 @@ func TestBodyReads(t *testing.T) {
 		b := open(0)
 		var buf bytes.Buffer
 		_, err := io.CopyN(&buf, readOnly{b}, int64(n/3))
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = b.WriteTo(&buf)
-		must(t, err)
-		must(t, b.Close())
-		must(t, b.Close())
+		testutil.Must(t, err)
+		testutil.Must(t, b.Close())
+		testutil.Must(t, b.Close())
 		if !bytes.Equal(buf.Bytes(), data) {
 			t.Errorf("size %d in two ways: %d bytes", n, buf.Len())
 		}

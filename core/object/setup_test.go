@@ -23,6 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
@@ -131,29 +132,29 @@ func openWorld(t testing.TB, fs vfs.FS, change ...func(*object.Config)) *world {
 		kc.CacheBytes, kc.MemTableBytes = 48<<20, 16<<20
 	}
 	st, err := local.Open(kc)
-	must(t, err)
+	testutil.Must(t, err)
 	w.store = st
 	w.dev, err = blob.Open(ctx, blob.Options{FS: fs, Dir: "dev", Device: 1, Reserve: -1, SegmentSize: 96 << 20, Preallocate: 1 << 20})
-	must(t, err)
+	testutil.Must(t, err)
 	b, err := ring.New(ring.Config{Power: 6, Replicas: 1, Window: time.Hour})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = b.Add(ring.Device{Weight: 1})
-	must(t, err)
+	testutil.Must(t, err)
 	r, _, err := b.Build(time.Unix(1, 0), 1)
-	must(t, err)
+	testutil.Must(t, err)
 	w.pool, err = blobpool.New(blobpool.DefaultConfig(), r, map[blobref.DeviceID]blobpool.Device{1: blobpool.Local{Device: w.dev}})
-	must(t, err)
+	testutil.Must(t, err)
 	sealer, err := iam.NewSealer(bytes.Repeat([]byte{7}, iam.KeySize))
-	must(t, err)
+	testutil.Must(t, err)
 	w.keys, err = kms.Open(ctx, kms.Config{Store: st, Sealer: sealer})
-	must(t, err)
+	testutil.Must(t, err)
 	w.cfg = object.Config{Keys: w.keys, Store: st, Blobs: w.pool, IAM: w.rules, Grace: time.Millisecond,
 		Logger: slog.New(slog.NewTextHandler(testWriter{t}, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	for _, f := range change {
 		f(&w.cfg)
 	}
 	w.Service, err = object.Open(ctx, w.cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	return w
 }
 
@@ -178,24 +179,17 @@ func (w *world) collect(grace time.Duration) (left int) {
 	cfg := repair.DefaultConfig()
 	cfg.OrphanGrace = grace
 	r, err := repair.New(cfg, w.pool, w.Collector, w.Collector)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	defer r.Stop()
 	_, err = r.CollectOnce(ctx, time.Now().Add(time.Hour))
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	for range 2 { // a blob must be found twice to count as an orphan
 		_, err = r.CollectOrphansOnce(ctx, time.Now().Add(time.Hour))
-		must(w.t, err)
+		testutil.Must(w.t, err)
 		time.Sleep(2 * w.cfg.Grace)
 	}
-	must(w.t, w.dev.Each(ctx, 0, 0, func(blob.Info) error { left++; return nil }))
+	testutil.Must(w.t, w.dev.Each(ctx, 0, 0, func(blob.Info) error { left++; return nil }))
 	return left
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // wantErr fails the test if the kind or the reason of the error differs.
@@ -209,13 +203,13 @@ func wantErr(t testing.TB, err error, k errs.Kind, r errs.Reason) {
 func (w *world) bucket(name string) {
 	w.t.Helper()
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: name})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 }
 
 func (w *world) put(bucket, key string, data []byte) *object.PutResult {
 	w.t.Helper()
 	res, err := w.tryPut(bucket, key, data, object.WriteConditions{})
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	return res
 }
 
@@ -256,7 +250,7 @@ func (w *world) wantBody(bucket, key, version string, want []byte) *object.GetRe
 func (w *world) list(in object.ListInput) *object.ListPage {
 	w.t.Helper()
 	page, err := w.List(ctx, alice, &in)
-	must(w.t, err)
+	testutil.Must(w.t, err)
 	return page
 }
 
@@ -287,6 +281,6 @@ var errReader = errors.New("the client went away")
 func backRefOf(t testing.TB, w *world, ref blobref.Ref) blobref.BackRef {
 	t.Helper()
 	in, err := w.dev.Stat(ctx, ref)
-	must(t, err)
+	testutil.Must(t, err)
 	return in.Owner
 }

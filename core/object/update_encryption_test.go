@@ -13,6 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 	"github.com/aureole-cloud/aureole/core/kms"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestUpdateEncryption checks that UpdateObjectEncryption only encrypts the data key of an object with another key. The
@@ -22,19 +23,19 @@ func TestUpdateEncryption(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWorld(t, fs, smallBlobs)
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "lck", ObjectLock: true})
-	must(t, err)
+	testutil.Must(t, err)
 	key, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID})
-	must(t, err)
+	testutil.Must(t, err)
 	other, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID})
-	must(t, err)
+	testutil.Must(t, err)
 	foreign, err := w.keys.CreateKey(ctx, kms.NewKey{Account: bob.AccountID})
-	must(t, err)
+	testutil.Must(t, err)
 	update := func(name, version, arn string) error {
 		return w.UpdateEncryption(ctx, alice, &object.UpdateEncryptionInput{Bucket: "lck", Key: name, VersionID: version, KeyARN: arn})
 	}
 	put := func(name string, n int, enc object.Encryption) *object.PutResult {
 		res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "lck", Key: name, Body: bytes.NewReader(body(n, n)), Size: int64(n), Encryption: enc})
-		must(t, err)
+		testutil.Must(t, err)
 		return res
 	}
 	sizes := map[string]int{"empty": 0, "tiny": 5, "inline": 400, "blobs": 3000, "manifest": 9000}
@@ -45,20 +46,20 @@ func TestUpdateEncryption(t *testing.T) {
 	older := put("older", 3000, methods["SSE-KMS"])
 	put("older", 10, methods["SSE-S3"])
 	u, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "lck", Key: "parts", Encryption: methods["SSE-S3"]})
-	must(t, err)
+	testutil.Must(t, err)
 	part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader(body(7, 4000)), Size: 4000})
-	must(t, err)
+	testutil.Must(t, err)
 	made["parts"], err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
-	must(t, err)
+	testutil.Must(t, err)
 	data := map[string][]byte{"parts": body(7, 4000)}
 	for name, n := range sizes {
 		data[name] = body(n, n)
 	}
 	for name := range data {
-		must(t, update(name, "", key.ARN))
-		must(t, update(name, "", other.ARN)) // from one key to another
+		testutil.Must(t, update(name, "", key.ARN))
+		testutil.Must(t, update(name, "", other.ARN)) // from one key to another
 	}
-	must(t, update("older", older.VersionID, key.ARN))
+	testutil.Must(t, update("older", older.VersionID, key.ARN))
 
 	w.close()
 	w = openWorld(t, fs, smallBlobs)
@@ -74,7 +75,7 @@ func TestUpdateEncryption(t *testing.T) {
 		t.Errorf("%+v", got.Info)
 	}
 	_, err = w.keys.SetEnabled(ctx, alice.AccountID, other.ID, false)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, _, err := w.get("lck", "blobs", ""); err == nil {
 		t.Error("read without its key")
 	}
@@ -93,7 +94,7 @@ func TestUpdateEncryption(t *testing.T) {
 		wantErr(t, update("k", "", key.ARN), errs.Denied, "AccessDenied")
 	}
 	w.rules.set()
-	must(t, w.retain("k", "", object.LockGovernance, time.Now().Add(time.Hour), false))
+	testutil.Must(t, w.retain("k", "", object.LockGovernance, time.Now().Add(time.Hour), false))
 	wantErr(t, update("k", "", key.ARN), errs.Denied, object.AccessDenied)
 	if got := w.wantBody("lck", "k", "", body(10, 10)); got.Encryption.Method != object.EncryptS3 {
 		t.Errorf("%+v", got.Info)
@@ -117,13 +118,13 @@ func TestPoliciesSeeTheNewKey(t *testing.T) {
 	var allowed string
 	w := newWorld(t, func(c *object.Config) { c.IAM = onlyKey{c.IAM.(*rules), &allowed} })
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "k", Body: bytes.NewReader(nil), Encryption: methods["SSE-S3"]})
-	must(t, err)
+	testutil.Must(t, err)
 	key, err := w.keys.CreateKey(ctx, kms.NewKey{Account: alice.AccountID})
-	must(t, err)
+	testutil.Must(t, err)
 	in := &object.UpdateEncryptionInput{Bucket: "bkt", Key: "k", KeyARN: key.ARN}
 	wantErr(t, w.UpdateEncryption(ctx, alice, in), errs.Denied, iam.AccessDenied)
 	allowed = key.ARN
-	must(t, w.UpdateEncryption(ctx, alice, in))
+	testutil.Must(t, w.UpdateEncryption(ctx, alice, in))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestAmendAgainstDelete changes a version while it is deleted. A deleted version must not exist again, and a delete must
@@ -30,7 +31,7 @@ func TestAmendAgainstDelete(t *testing.T) {
 		}
 	}
 	page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "lck", MaxKeys: 1000})
-	must(t, err)
+	testutil.Must(t, err)
 	if u, err := w.Quotas.UsageOf(ctx, alice, "lck"); err != nil || u.Versions != int64(len(page.Entries)) {
 		t.Errorf("%+v %v, %d listed", u, err, len(page.Entries))
 	}
@@ -41,11 +42,11 @@ func TestAmendAgainstDelete(t *testing.T) {
 func TestDeleteVersionsTogether(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	for i := range 300 {
 		ids := []string{w.put("bkt", "key", []byte("a")).VersionID, w.put("bkt", "key", []byte("b")).VersionID}
 		res, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key"})
-		must(t, err)
+		testutil.Must(t, err)
 		var wg sync.WaitGroup
 		for _, id := range append(ids, res.VersionID) {
 			wg.Go(func() {
@@ -56,7 +57,7 @@ func TestDeleteVersionsTogether(t *testing.T) {
 		}
 		wg.Wait()
 		page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 10})
-		must(t, err)
+		testutil.Must(t, err)
 		if len(page.Entries) != 0 {
 			t.Fatalf("round %d: left %+v", i, page.Entries)
 		}
@@ -68,7 +69,7 @@ func TestListVersionsBehindDeleted(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "a", []byte("null"))
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	for range 3 {
 		w.put("bkt", "a", []byte("x"))
 		time.Sleep(time.Millisecond)
@@ -78,11 +79,11 @@ func TestListVersionsBehindDeleted(t *testing.T) {
 	in := &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 1}
 	for {
 		page, err := w.ListVersions(ctx, alice, in)
-		must(t, err)
+		testutil.Must(t, err)
 		for _, e := range page.Entries {
 			seen++
 			_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: e.Key, VersionID: e.VersionID})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		if !page.Truncated {
 			break
@@ -109,7 +110,7 @@ func TestListVersionsBehindDeleted(t *testing.T) {
 func BenchmarkListVersions(b *testing.B) {
 	w := newWorld(b)
 	w.bucket("bkt")
-	must(b, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(b, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	const keys, each = 2000, 5
 	for range each {
 		for i := range keys {
@@ -123,7 +124,7 @@ func BenchmarkListVersions(b *testing.B) {
 		n := 0
 		for {
 			page, err := w.ListVersions(ctx, alice, in)
-			must(b, err)
+			testutil.Must(b, err)
 			n += len(page.Entries)
 			if !page.Truncated {
 				break

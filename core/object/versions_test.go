@@ -7,6 +7,7 @@ import (
 
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/object"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestVersions(t *testing.T) {
@@ -18,7 +19,7 @@ func TestVersions(t *testing.T) {
 		t.Errorf("%v %v", v, err)
 	}
 	wantErr(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningOff), errs.Invalid, object.InvalidArgument)
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	if v, err = w.Configs.BucketVersioning(ctx, alice, "bkt"); err != nil || v != object.VersioningEnabled {
 		t.Errorf("%v %v", v, err)
 	}
@@ -32,7 +33,7 @@ func TestVersions(t *testing.T) {
 	w.wantBody("bkt", "key", "", []byte("two"))
 
 	del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key"})
-	must(t, err)
+	testutil.Must(t, err)
 	if !del.DeleteMarker || del.VersionID == "" {
 		t.Errorf("%+v", del)
 	}
@@ -63,7 +64,7 @@ func TestVersions(t *testing.T) {
 
 	// A copy of an old version to the same key becomes the current version.
 	cp, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", SrcVersionID: one.VersionID, Bucket: "bkt", Key: "key"})
-	must(t, err)
+	testutil.Must(t, err)
 	if cp.SrcVersionID != one.VersionID || cp.VersionID == one.VersionID {
 		t.Errorf("%+v", cp)
 	}
@@ -87,7 +88,7 @@ func TestVersions(t *testing.T) {
 	w.wantBody("bkt", "key", two.VersionID, []byte("two"))
 
 	// With suspended versioning, a put replaces the null version, even if it is not the current one.
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
 	if res := w.put("bkt", "key", []byte("null2")); res.VersionID != "null" {
 		t.Errorf("%+v", res)
 	}
@@ -155,11 +156,11 @@ func TestCopy(t *testing.T) {
 	_, err := w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "src", Size: 0, StorageClass: "STANDARD_IA", Tags: tags(2),
 		Headers:  object.Headers{ContentType: "a/b", CacheControl: "c", WebsiteRedirect: "/x", Expires: "e", ContentLanguage: "de", ContentDisposition: "d", ContentEncoding: "gzip"},
 		Metadata: []object.Meta{{Name: "n", Value: "v"}}})
-	must(t, err)
+	testutil.Must(t, err)
 	head := func(bucket, key string) *object.GetResult {
 		t.Helper()
 		r, err := w.Head(ctx, alice, &object.GetInput{Bucket: bucket, Key: key})
-		must(t, err)
+		testutil.Must(t, err)
 		return r
 	}
 	if h := head("bkt", "src").Headers; h != (object.Headers{ContentType: "a/b", CacheControl: "c", WebsiteRedirect: "/x", Expires: "e", ContentLanguage: "de", ContentDisposition: "d", ContentEncoding: "gzip"}) {
@@ -171,11 +172,11 @@ func TestCopy(t *testing.T) {
 		_, err := w.Copy(ctx, alice, in)
 		return err
 	}
-	must(t, copyTo(func(*object.CopyInput) {}))
+	testutil.Must(t, copyTo(func(*object.CopyInput) {}))
 	if h := head("other", "dst"); h.Headers.ContentType != "a/b" || h.Headers.WebsiteRedirect != "" || len(h.Metadata) != 1 || len(h.Tags) != 2 || h.StorageClass != "STANDARD" {
 		t.Errorf("%+v", h.Info)
 	}
-	must(t, copyTo(func(in *object.CopyInput) {
+	testutil.Must(t, copyTo(func(in *object.CopyInput) {
 		in.ReplaceMetadata, in.Headers.ContentType, in.StorageClass = true, "x/y", "GLACIER_IR"
 		in.ReplaceTags = true
 	}))
@@ -184,8 +185,8 @@ func TestCopy(t *testing.T) {
 	}
 	itself := func(in *object.CopyInput) { in.Bucket, in.Key = "bkt", "src" }
 	wantErr(t, copyTo(itself), errs.Invalid, object.InvalidRequest)
-	must(t, copyTo(func(in *object.CopyInput) { itself(in); in.StorageClass = "STANDARD" }))
-	must(t, copyTo(func(in *object.CopyInput) {
+	testutil.Must(t, copyTo(func(in *object.CopyInput) { itself(in); in.StorageClass = "STANDARD" }))
+	testutil.Must(t, copyTo(func(in *object.CopyInput) {
 		itself(in)
 		in.ReplaceMetadata, in.Metadata = true, []object.Meta{{Name: "new", Value: "1"}}
 	}))
@@ -215,7 +216,7 @@ func TestCopy(t *testing.T) {
 func TestTimesGrow(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
-	must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
+	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	last := ""
 	for range 200 {
 		res := w.put("bkt", "key", nil)

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestMain(m *testing.M) {
@@ -16,20 +18,13 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func allow() error { return nil }
 
 // guarded returns a process that is guarded for an hour.
 func guarded(t *testing.T) (*Fence, int) {
 	t.Parallel()
 	f, victim := New(t.TempDir(), "/proc/self/exe", "keep"), exec.Command("sleep", "600")
-	must(t, victim.Start())
+	testutil.Must(t, victim.Start())
 	t.Cleanup(func() {
 		for _, c := range []*exec.Cmd{victim, f.child} {
 			if c != nil {
@@ -40,8 +35,8 @@ func guarded(t *testing.T) (*Fence, int) {
 	if err := f.Guard(t.Context(), victim.Process.Pid, allow); !errors.Is(err, ErrExpired) {
 		t.Fatalf("without a lease: %v", err)
 	}
-	must(t, f.Extend(t.Context(), Now()+time.Hour))
-	must(t, f.Guard(t.Context(), victim.Process.Pid, allow))
+	testutil.Must(t, f.Extend(t.Context(), Now()+time.Hour))
+	testutil.Must(t, f.Guard(t.Context(), victim.Process.Pid, allow))
 	return f, victim.Process.Pid
 }
 
@@ -57,8 +52,8 @@ func awaitStop(t *testing.T, pid int) {
 func TestStopsAtTheDeadlineThoughTheKeeperHangs(t *testing.T) {
 	f, pid := guarded(t)
 	deadline := Now() + 4*time.Second
-	must(t, New(f.directory).Extend(t.Context(), deadline)) // as after a restart of the server
-	must(t, f.child.Process.Signal(syscall.SIGSTOP))
+	testutil.Must(t, New(f.directory).Extend(t.Context(), deadline)) // as after a restart of the server
+	testutil.Must(t, f.child.Process.Signal(syscall.SIGSTOP))
 	awaitStop(t, pid)
 	late := Now() - deadline
 	if t.Logf("stopped %v after the deadline", late); late < 0 {
@@ -71,7 +66,7 @@ func TestCheckOfAnEndedLeaseDoesNotCount(t *testing.T) {
 	f, pid := guarded(t)
 	moved := errors.New("it runs elsewhere")
 	err := f.Guard(t.Context(), pid, func() error {
-		must(t, f.child.Process.Kill())
+		testutil.Must(t, f.child.Process.Kill())
 		_ = f.child.Wait()
 		awaitStop(t, pid)
 		if err := f.Guard(t.Context(), pid, func() error { return moved }); !errors.Is(err, moved) {
@@ -82,7 +77,7 @@ func TestCheckOfAnEndedLeaseDoesNotCount(t *testing.T) {
 	if err == nil || !Stopped(pid) {
 		t.Fatalf("the process was continued: %v", err)
 	}
-	if must(t, f.Guard(t.Context(), pid, allow)); Stopped(pid) {
+	if testutil.Must(t, f.Guard(t.Context(), pid, allow)); Stopped(pid) {
 		t.Error("the process was not continued")
 	}
 }

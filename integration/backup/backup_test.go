@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // load writes, replaces and deletes objects until stop, and knows what was answered.
@@ -31,7 +32,7 @@ type load struct {
 func (l *load) start(t *testing.T, c *s3.Client) {
 	l.written = map[string]int{}
 	_, err := c.CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: aws.String("load")})
-	must(t, err)
+	testutil.Must(t, err)
 	for w := range 4 {
 		l.done.Go(func() {
 			for i := 0; !l.stop.Load(); i++ {
@@ -85,7 +86,7 @@ func check(t *testing.T, c *s3.Client, answered map[string]int) {
 	found := 0
 	for pages.HasMorePages() {
 		page, err := pages.NextPage(t.Context())
-		must(t, err)
+		testutil.Must(t, err)
 		for _, o := range page.Contents {
 			out, err := c.GetObject(t.Context(), &s3.GetObjectInput{Bucket: aws.String("load"), Key: o.Key})
 			if err != nil {
@@ -93,7 +94,7 @@ func check(t *testing.T, c *s3.Client, answered map[string]int) {
 				continue
 			}
 			body, err := io.ReadAll(out.Body)
-			must(t, errors.Join(err, out.Body.Close()))
+			testutil.Must(t, errors.Join(err, out.Body.Close()))
 			if !bytes.Equal(body, content(*o.Key, len(body))) {
 				t.Errorf("%s came back different", *o.Key)
 			}
@@ -117,8 +118,8 @@ type listed struct {
 func list(t *testing.T, env []string, place string) (all []listed) {
 	t.Helper()
 	out, err := aureole(t, env, "backup", "list", place, "--json")
-	must(t, err)
-	must(t, json.Unmarshal([]byte(out), &all))
+	testutil.Must(t, err)
+	testutil.Must(t, json.Unmarshal([]byte(out), &all))
 	return all
 }
 
@@ -131,7 +132,7 @@ func TestBucket(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "server that is backed up") {
 		t.Errorf("a server was backed up into itself: %v", err)
 	}
-	must(t, s.Stop(t.Context()))
+	testutil.Must(t, s.Stop(t.Context()))
 	env := vault.AWSEnv()
 	if _, err := aureole(t, env, "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none"); err == nil || !strings.Contains(err.Error(), "NoSuchBucket") && !strings.Contains(err.Error(), "bucket does not exist") {
 		t.Errorf("no bucket: %v", err)
@@ -143,32 +144,32 @@ func TestBucket(t *testing.T) {
 	makeBucket(t, vault, "backups")
 	for range 2 {
 		_, err := aureole(t, env, "backup", "s3://backups/a", "--data", s.Data[0], "--keys", "none")
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	if all := list(t, env, "s3://backups/a/"); len(all) != 2 || all[1].NewBytes > all[1].Bytes/20 {
 		t.Errorf("backups: %+v", all)
 	}
 	_, err = aureole(t, env, "backup", "prune", "s3://backups/a", "--keep", "1")
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = aureole(t, env, "backup", "verify", "s3://backups/a")
-	must(t, err)
+	testutil.Must(t, err)
 
 	to := folders(t, 1)
 	if _, err := aureole(t, env, "restore", "s3://backups/a", "--data", to[0]); err == nil || !strings.Contains(err.Error(), "--node-key") {
 		t.Errorf("without keys: %v", err)
 	}
 	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--keys", "none")
-	must(t, err)
+	testutil.Must(t, err)
 	if out, err := aureole(t, nil, "serve", "--data", to[0], "--listen", "127.0.0.1:0", "--admin-listen", "off"); err == nil || !strings.Contains(out, "node.key is missing") {
 		t.Errorf("a server started without its key: %v", err)
 	}
-	must(t, os.RemoveAll(to[0]))
+	testutil.Must(t, os.RemoveAll(to[0]))
 	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--node-key", filepath.Join(vault.Data[0], "node.key"))
 	if err == nil || !strings.Contains(err.Error(), "not the one of the server") {
 		t.Errorf("another server's key: %v", err)
 	}
 	_, err = aureole(t, env, "restore", "s3://backups/a", "--data", to[0], "--node-key", filepath.Join(s.Data[0], "node.key"))
-	must(t, err)
+	testutil.Must(t, err)
 	restart(t, s, to...)
 	same(t, before, describe(t, client(t, s)))
 }
@@ -185,5 +186,5 @@ func exitCode(err error) int {
 func makeBucket(t *testing.T, s *harness.Server, name string) {
 	t.Helper()
 	_, err := client(t, s).CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &name})
-	must(t, err)
+	testutil.Must(t, err)
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // Root may back up a server of another user while it runs. On the folder of a stopped one it would leave files that the server cannot link
@@ -21,10 +22,10 @@ func TestStoppedServerOfAnotherUser(t *testing.T) {
 	const user = 65534
 	place := filepath.Join(t.TempDir(), "backups")
 	_, err := aureole(t, nil, "backup", place, "--data", s.Data[0], "--keys", "none")
-	must(t, err)
-	must(t, s.Stop(t.Context()))
+	testutil.Must(t, err)
+	testutil.Must(t, s.Stop(t.Context()))
 	names := func() (all []string) {
-		must(t, filepath.WalkDir(s.Data[0], func(path string, e fs.DirEntry, err error) error {
+		testutil.Must(t, filepath.WalkDir(s.Data[0], func(path string, e fs.DirEntry, err error) error {
 			all = append(all, path)
 			return errors.Join(err, os.Lchown(path, user, user))
 		}))
@@ -39,5 +40,5 @@ func TestStoppedServerOfAnotherUser(t *testing.T) {
 	if after := names(); !slices.Equal(after, before) {
 		t.Errorf("files are %q, were %q", after, before)
 	}
-	must(t, s.Start())
+	testutil.Must(t, s.Start())
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 const passphrase = "AUREOLE_BACKUP_PASSPHRASE=correct horse battery staple"
@@ -43,17 +44,10 @@ func aureole(t *testing.T, env []string, args ...string) (string, error) {
 func command(t *testing.T, env []string, args ...string) *exec.Cmd {
 	t.Helper()
 	bin, err := harness.Build()
-	must(t, err)
+	testutil.Must(t, err)
 	cmd := exec.Command(bin, args...)
 	cmd.Env = append([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}, env...)
 	return cmd
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func client(t *testing.T, s *harness.Server, keys ...string) *s3.Client {
@@ -65,7 +59,7 @@ func client(t *testing.T, s *harness.Server, keys ...string) *s3.Client {
 	t.Cleanup(transport.CloseIdleConnections)
 	if s.CAFile != "" {
 		pem, err := os.ReadFile(s.CAFile)
-		must(t, err)
+		testutil.Must(t, err)
 		pool := x509.NewCertPool()
 		pool.AppendCertsFromPEM(pem)
 		transport.TLSClientConfig = &tls.Config{RootCAs: pool}
@@ -96,26 +90,26 @@ func fill(t *testing.T, s *harness.Server) (user []string) {
 		Account   string `json:"account"`
 	}
 	out, err := s.CLI("admin", "user", "create", "ann")
-	must(t, err)
-	must(t, json.Unmarshal([]byte(out), &made))
+	testutil.Must(t, err)
+	testutil.Must(t, json.Unmarshal([]byte(out), &made))
 	_, err = s.CLI("admin", "kms", "create-key", "--alias", "vault")
-	must(t, err)
+	testutil.Must(t, err)
 
 	locked, plain := aws.String("locked"), aws.String("plain")
 	_, err = c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: locked, ObjectLockEnabledForBucket: aws.Bool(true)})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: plain})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: plain, Policy: aws.String(fmt.Sprintf(
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"%s"},"Action":"s3:*","Resource":["arn:aws:s3:::plain","arn:aws:s3:::plain/*"]}]}`,
 		made.Account))})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{Bucket: plain, Tagging: &types.Tagging{TagSet: []types.Tag{{Key: aws.String("team"), Value: aws.String("a")}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = c.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: plain, LifecycleConfiguration: &types.BucketLifecycleConfiguration{
 		Rules: []types.LifecycleRule{{ID: aws.String("old"), Status: types.ExpirationStatusEnabled, Filter: &types.LifecycleRuleFilter{Prefix: aws.String("tmp/")},
 			Expiration: &types.LifecycleExpiration{Days: aws.Int32(7)}}}}})
-	must(t, err)
+	testutil.Must(t, err)
 
 	algorithm, key, sum := customerKey()
 	for i, size := range []int{0, 100, 9_000, 60_000, 700_000, 9 << 20} {
@@ -130,22 +124,22 @@ func fill(t *testing.T, s *harness.Server) (user []string) {
 		} {
 			in.Body = bytes.NewReader(harness.Bytes(uint64(i*100+len(*in.Key)), size))
 			_, err := c.PutObject(ctx, in)
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	}
 	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: locked, Key: aws.String("versions/100")}) // a delete marker
-	must(t, err)
+	testutil.Must(t, err)
 
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: plain, Key: aws.String("parts")})
-	must(t, err)
+	testutil.Must(t, err)
 	var parts []types.CompletedPart
 	for n := int32(1); n <= 3; n++ {
 		p, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: plain, Key: up.Key, UploadId: up.UploadId, PartNumber: &n, Body: bytes.NewReader(harness.Bytes(uint64(n), 5<<20))})
-		must(t, err)
+		testutil.Must(t, err)
 		parts = append(parts, types.CompletedPart{ETag: p.ETag, PartNumber: &n})
 	}
 	_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: plain, Key: up.Key, UploadId: up.UploadId, MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}})
-	must(t, err)
+	testutil.Must(t, err)
 	return []string{made.AccessKey, made.SecretKey}
 }
 
@@ -170,7 +164,7 @@ func describe(t *testing.T, c *s3.Client) string {
 			note(t, &b, *bucket, out, err)
 		}
 		list, err := c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: bucket})
-		must(t, err)
+		testutil.Must(t, err)
 		if len(list.Versions) < 10 || aws.ToBool(list.IsTruncated) {
 			t.Fatalf("%s has %d versions", *bucket, len(list.Versions))
 		}
@@ -190,8 +184,8 @@ func describe(t *testing.T, c *s3.Client) string {
 			}
 			h := sha256.New()
 			n, err := io.Copy(h, out.Body)
-			must(t, err)
-			must(t, out.Body.Close())
+			testutil.Must(t, err)
+			testutil.Must(t, out.Body.Close())
 			out.Body = nil
 			note(t, &b, *bucket, out, nil)
 			fmt.Fprintf(&b, "%s %d bytes %x\n", *v.Key, n, h.Sum(nil))
@@ -211,12 +205,12 @@ func note(t *testing.T, b *strings.Builder, of string, v any, err error) {
 		return
 	}
 	text, err := json.Marshal(v)
-	must(t, err)
+	testutil.Must(t, err)
 	var fields map[string]any
-	must(t, json.Unmarshal(text, &fields))
+	testutil.Must(t, json.Unmarshal(text, &fields))
 	delete(fields, "ResultMetadata")
 	text, err = json.Marshal(fields)
-	must(t, err)
+	testutil.Must(t, err)
 	fmt.Fprintf(b, "%s %T %s\n", of, v, text)
 }
 
@@ -246,10 +240,10 @@ func restart(t *testing.T, s *harness.Server, folders ...string) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if s.Running() {
-		must(t, s.Stop(ctx))
+		testutil.Must(t, s.Stop(ctx))
 	}
 	s.SetData(folders...)
-	must(t, s.Start())
+	testutil.Must(t, s.Start())
 }
 
 func folders(t *testing.T, n int) (all []string) {
@@ -269,7 +263,7 @@ func noSnapshots(t *testing.T, s *harness.Server) {
 		for _, dir := range s.Data {
 			for _, pattern := range []string{"snapshots/*", "blobs/snapshots/*"} {
 				names, err := filepath.Glob(filepath.Join(dir, pattern))
-				must(t, err)
+				testutil.Must(t, err)
 				left = append(left, names...)
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestKilled kills backups and restores at random moments. The last good backup stays good, no server starts on half a restore, and the same command
@@ -30,27 +31,27 @@ func TestKilled(t *testing.T) {
 	kill := func(after time.Duration, args ...string) {
 		t.Helper()
 		cmd := command(t, env, args...)
-		must(t, cmd.Start())
+		testutil.Must(t, cmd.Start())
 		time.Sleep(after)
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	}
 	backup := []string{"backup", place, "--data", s.Data[0], "--rate", "100MiB"}
 	_, err := aureole(t, env, backup...)
-	must(t, err)
+	testutil.Must(t, err)
 	c := client(t, s)
 	for i := range 6 {
 		key := fmt.Sprint("more/", i)
 		_, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String("plain"), Key: &key, Body: bytes.NewReader(harness.Bytes(uint64(i), 10<<20))})
-		must(t, err)
+		testutil.Must(t, err)
 		kill(time.Duration(rand.IntN(600))*time.Millisecond, backup...)
 	}
 	_, err = aureole(t, nil, "backup", "verify", place)
-	must(t, err)
+	testutil.Must(t, err)
 	first := list(t, nil, place)[0]
 	now := describe(t, c)
 	_, err = aureole(t, env, backup...)
-	must(t, err)
+	testutil.Must(t, err)
 	last := list(t, nil, place)
 	noSnapshots(t, s)
 
@@ -97,13 +98,13 @@ func TestUnderLoad(t *testing.T) {
 	})
 	answered := l.answered()
 	_, err := aureole(t, env, "backup", place, "--data", s.Data[0], "--rate", "0")
-	must(t, err)
+	testutil.Must(t, err)
 	l.stop.Store(true)
 	l.done.Wait()
 	_, err = aureole(t, env, "backup", place, "--data", s.Data[0])
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = aureole(t, env, "backup", place, "--data", s.Data[0])
-	must(t, err)
+	testutil.Must(t, err)
 	all := list(t, nil, place)
 	if len(all) != 3 || all[2].State != "complete" || all[0].NewBytes < 50<<20 || all[2].NewBytes > all[2].Bytes/20 {
 		t.Errorf("backups: %+v", all)
@@ -120,7 +121,7 @@ func TestUnderLoad(t *testing.T) {
 		t.Error("a refused restore made a folder")
 	}
 	_, err = aureole(t, env, args...)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err := aureole(t, env, args...); err == nil || !strings.Contains(err.Error(), "not empty") {
 		t.Errorf("restore over data: %v", err)
 	}

@@ -14,11 +14,11 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -51,9 +51,9 @@ func TestBrowser(t *testing.T) {
 		page := openChromium(t, s)
 		c := goClient(t, s)
 		b := newBucket(t, c)
-		must[*s3.PutBucketCorsOutput](t)(c.PutBucketCors(t.Context(), &s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
+		testutil.MustGet(c.PutBucketCors(t.Context(), &s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
 			CORSRules: []types.CORSRule{{AllowedOrigins: []string{page.origin}, AllowedMethods: []string{"GET", "PUT", "POST"},
-				AllowedHeaders: []string{"content-type", "x-amz-meta-*"}, ExposeHeaders: []string{"ETag", "Content-Range"}}}}}))
+				AllowedHeaders: []string{"content-type", "x-amz-meta-*"}, ExposeHeaders: []string{"ETag", "Content-Range"}}}}}))(t)
 		t.Run("presigned", func(t *testing.T) { browserPresigned(t, s, page.in(t), c, b) })
 		t.Run("parts", func(t *testing.T) { browserParts(t, page.in(t), c, b) })
 		t.Run("form", func(t *testing.T) { browserForm(t, s, page.in(t), c, b) })
@@ -71,15 +71,15 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 	for style, c := range map[string]*s3.Client{"path": c, "virtual host": hosted} {
 		p := s3.NewPresignClient(c)
 		key := style + "/é+ü &.txt"
-		put := must[*v4.PresignedHTTPRequest](t)(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key, ContentType: aws.String("text/x"),
-			Metadata: map[string]string{"from": "browser"}}))
+		put := testutil.MustGet(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key, ContentType: aws.String("text/x"),
+			Metadata: map[string]string{"from": "browser"}}))(t)
 		headers := map[string]string{"Content-Type": "text/x", "x-amz-meta-from": "browser"}
 		var got seen
 		page.run(fetchIt, fetchArgs{put.URL, "PUT", headers, &size}, &got)
 		if got.Status != 200 || got.ETag != `"`+hexMD5(data)+`"` || got.ID != "" {
 			t.Errorf("%s: PUT = %+v", style, got)
 		}
-		get := must[*v4.PresignedHTTPRequest](t)(p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key}))
+		get := testutil.MustGet(p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key}))(t)
 		page.run(fetchIt, fetchArgs{get.URL, "GET", map[string]string{"Range": "bytes=10-19"}, nil}, &got)
 		if got.Status != 206 || got.Body != "aaaaaaaaaa" || got.Range != fmt.Sprintf("bytes 10-19/%d", size) {
 			t.Errorf("%s: GET = %+v", style, got)
@@ -92,21 +92,21 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 	}
 	key := "refused"
 	p := s3.NewPresignClient(c)
-	put := must[*v4.PresignedHTTPRequest](t)(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key}))
+	put := testutil.MustGet(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key}))(t)
 	if said := page.try(fetchIt, fetchArgs{put.URL, "PUT", map[string]string{"x-other": "1"}, &size}, nil); !strings.Contains(said, "Failed to fetch") {
 		t.Errorf("with a header that is not allowed: %q", said)
 	}
 	absent(t, c, b, key)
 	key = "path/é+ü &.txt"
-	del := must[*v4.PresignedHTTPRequest](t)(p.PresignDeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: &b, Key: &key}))
+	del := testutil.MustGet(p.PresignDeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: &b, Key: &key}))(t)
 	if said := page.try(fetchIt, fetchArgs{del.URL, "DELETE", nil, nil}, nil); !strings.Contains(said, "Failed to fetch") {
 		t.Errorf("with a method that is not allowed: %q", said)
 	}
 	wantBytes(t, key, get(t, c, b, key), data)
 	// Between sites that trust each other nothing is asked: a page may show what it may not read.
 	var shown bool
-	page.run(`const r = await fetch(args, {mode: "no-cors"}); return r.type === "opaque"`, must[*v4.PresignedHTTPRequest](t)(
-		p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key})).URL, &shown)
+	page.run(`const r = await fetch(args, {mode: "no-cors"}); return r.type === "opaque"`, testutil.MustGet(
+		p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key}))(t).URL, &shown)
 	if !shown {
 		t.Error("a request without CORS is answered otherwise")
 	}
@@ -116,10 +116,10 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 func browserParts(t *testing.T, page *chromium, c *s3.Client, b string) {
 	ctx, key := t.Context(), "parts"
 	p := s3.NewPresignClient(c)
-	up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))
+	up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))(t)
 	var links []string
 	for n := range int32(3) {
-		links = append(links, must[*v4.PresignedHTTPRequest](t)(p.PresignUploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(n + 1)})).URL)
+		links = append(links, testutil.MustGet(p.PresignUploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(n + 1)}))(t).URL)
 	}
 	var etags []string
 	page.run(`return Promise.all(args.map(async (url, i) =>
@@ -128,8 +128,8 @@ func browserParts(t *testing.T, page *chromium, c *s3.Client, b string) {
 	for i, e := range etags {
 		parts = append(parts, types.CompletedPart{PartNumber: aws.Int32(int32(i) + 1), ETag: &e})
 	}
-	must[*s3.CompleteMultipartUploadOutput](t)(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
-		MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))
+	testutil.MustGet(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
+		MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))(t)
 	wantBytes(t, key, get(t, c, b, key), slicesOf([]byte("a"), 5*mib, []byte("b"), 5*mib, []byte("c"), 10))
 }
 
@@ -156,7 +156,7 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 				conditions = append(conditions, map[string]string{name: value})
 			}
 		}
-		policy := must[[]byte](t)(json.Marshal(map[string]any{"expiration": now.Add(time.Minute).Format("2006-01-02T15:04:05.000Z"), "conditions": conditions}))
+		policy := testutil.MustGet(json.Marshal(map[string]any{"expiration": now.Add(time.Minute).Format("2006-01-02T15:04:05.000Z"), "conditions": conditions}))(t)
 		fields["policy"] = base64.StdEncoding.EncodeToString(policy)
 		fields["x-amz-signature"] = signer.String(fields["policy"], now)
 		return map[string]any{"url": s.Endpoint + "/" + b, "fields": fields}
@@ -228,19 +228,19 @@ func browserOtherOrigin(t *testing.T, page *chromium, c *s3.Client, b string) {
 	page.open(page.other + "/elsewhere")
 	p := s3.NewPresignClient(c)
 	size, key := 10, "elsewhere"
-	link := must[*v4.PresignedHTTPRequest](t)(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key})).URL
+	link := testutil.MustGet(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key}))(t).URL
 	if said := page.try(fetchIt, fetchArgs{link, "PUT", nil, &size}, nil); !strings.Contains(said, "Failed to fetch") {
 		t.Errorf("PUT from an origin that is not allowed: %q", said)
 	}
 	absent(t, c, b, key)
 	put(t, c, b, key, []byte("secret"))
-	link = must[*v4.PresignedHTTPRequest](t)(p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key})).URL
+	link = testutil.MustGet(p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key}))(t).URL
 	if said := page.try(fetchIt, fetchArgs{link, "GET", nil, nil}, nil); !strings.Contains(said, "Failed to fetch") {
 		t.Errorf("GET from an origin that is not allowed: %q", said)
 	}
 	// It is let in when a rule is made for everybody.
-	must[*s3.PutBucketCorsOutput](t)(c.PutBucketCors(t.Context(), &s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
-		CORSRules: []types.CORSRule{{AllowedOrigins: []string{"*"}, AllowedMethods: []string{"GET"}}}}}))
+	testutil.MustGet(c.PutBucketCors(t.Context(), &s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
+		CORSRules: []types.CORSRule{{AllowedOrigins: []string{"*"}, AllowedMethods: []string{"GET"}}}}}))(t)
 	var got seen
 	page.run(fetchIt, fetchArgs{link, "GET", nil, nil}, &got)
 	if got.Status != 200 || got.Body != "secret" || got.ETag != "" {
@@ -254,12 +254,12 @@ func TestBrowserWebsite(t *testing.T) {
 	page := openChromium(t, s)
 	c := goClient(t, s)
 	ctx, b := t.Context(), "pages"
-	must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))
-	must[*s3.PutBucketWebsiteOutput](t)(c.PutBucketWebsite(ctx, &s3.PutBucketWebsiteInput{Bucket: &b, WebsiteConfiguration: &types.WebsiteConfiguration{
-		IndexDocument: &types.IndexDocument{Suffix: aws.String("index.html")}, ErrorDocument: &types.ErrorDocument{Key: aws.String("lost.html")}}}))
-	must[*s3.PutBucketPolicyOutput](t)(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &b, Policy: aws.String(
+	testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))(t)
+	testutil.MustGet(c.PutBucketWebsite(ctx, &s3.PutBucketWebsiteInput{Bucket: &b, WebsiteConfiguration: &types.WebsiteConfiguration{
+		IndexDocument: &types.IndexDocument{Suffix: aws.String("index.html")}, ErrorDocument: &types.ErrorDocument{Key: aws.String("lost.html")}}}))(t)
+	testutil.MustGet(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &b, Policy: aws.String(
 		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::pages/*"},
-		{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::pages"}]}`)}))
+		{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::pages"}]}`)}))(t)
 	for _, o := range []struct{ key, kind, redirect, text string }{
 		{"index.html", "text/html; charset=utf-8", "", `<!doctype html><title>Wölkchen</title><link rel="stylesheet" href="/style/main.css"><p id="p">hello</p><img id="i" src="dot.svg"><script type="module" src="app.js"></script>`},
 		{"style/main.css", "text/css", "", `p { color: rgb(1, 2, 3) }`},
@@ -277,7 +277,7 @@ func TestBrowserWebsite(t *testing.T) {
 		if o.redirect != "" {
 			in.WebsiteRedirectLocation = &o.redirect
 		}
-		must[*s3.PutObjectOutput](t)(c.PutObject(ctx, in))
+		testutil.MustGet(c.PutObject(ctx, in))(t)
 	}
 	_, port, _ := strings.Cut(s.Host, ":")
 	var got struct {

@@ -20,11 +20,11 @@ import (
 func TestFeatures(t *testing.T) {
 	s := harness.Start(t, harness.Options{TLS: true}) // keys of customers want TLS
 	var key struct{ ARN string }
-	if err := json.Unmarshal([]byte(must[string](t)(s.CLI("admin", "kms", "create-key", "--alias", "features"))), &key); err != nil {
+	if err := json.Unmarshal([]byte(testutil.MustGet(s.CLI("admin", "kms", "create-key", "--alias", "features"))(t)), &key); err != nil {
 		t.Fatal(err)
 	}
 	const access, secret = "AKIASTRANGER00000001", "stranger/secret+key0123456789abcdefABCDE"
-	must[string](t)(s.CLI("admin", "user", "create", "stranger", "--access-key", access, "--secret-key", secret))
+	testutil.MustGet(s.CLI("admin", "user", "create", "stranger", "--access-key", access, "--secret-key", secret))(t)
 	cache, err := testutil.Cache()
 	if err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestGoSDKBuckets(t *testing.T) {
@@ -22,26 +23,26 @@ func TestGoSDKBuckets(t *testing.T) {
 		b := bucketName(t)
 		_, err := c.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &b})
 		wantCode(t, err, "NotFound", 404)
-		created := must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))
+		created := testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))(t)
 		if got := aws.ToString(created.Location); got != "/"+b {
 			t.Errorf("Location = %q, want /%s", got, b)
 		}
 		if err := s3.NewBucketExistsWaiter(c).Wait(ctx, &s3.HeadBucketInput{Bucket: &b}, 10*time.Second); err != nil {
 			t.Errorf("BucketExists waiter: %v", err)
 		}
-		head := must[*s3.HeadBucketOutput](t)(c.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &b}))
+		head := testutil.MustGet(c.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: &b}))(t)
 		if got := aws.ToString(head.BucketRegion); got != "us-east-1" {
 			t.Errorf("HeadBucket region = %q", got)
 		}
-		loc := must[*s3.GetBucketLocationOutput](t)(c.GetBucketLocation(ctx, &s3.GetBucketLocationInput{Bucket: &b}))
+		loc := testutil.MustGet(c.GetBucketLocation(ctx, &s3.GetBucketLocationInput{Bucket: &b}))(t)
 		if loc.LocationConstraint != "" {
 			t.Errorf("LocationConstraint = %q, want none in the default region", loc.LocationConstraint)
 		}
 		put(t, c, b, "x", []byte("x"))
 		_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: &b})
 		wantCode(t, err, "BucketNotEmpty", 409)
-		must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("x")}))
-		must[*s3.DeleteBucketOutput](t)(c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: &b}))
+		testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("x")}))(t)
+		testutil.MustGet(c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: &b}))(t)
 		if err := s3.NewBucketNotExistsWaiter(c).Wait(ctx, &s3.HeadBucketInput{Bucket: &b}, 10*time.Second); err != nil {
 			t.Errorf("BucketNotExists waiter: %v", err)
 		}
@@ -64,15 +65,15 @@ func TestGoSDKBuckets(t *testing.T) {
 			wantCode(t, err, "InvalidBucketName", 400)
 		}
 		dotted := "with.dots." + bucketName(t)
-		must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &dotted}))
+		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &dotted}))(t)
 		put(t, c, dotted, "k", []byte("v"))
 	})
 
 	t.Run("location", func(t *testing.T) {
 		b := bucketName(t)
-		must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b,
-			CreateBucketConfiguration: &types.CreateBucketConfiguration{LocationConstraint: "eu-west-1"}}))
-		loc := must[*s3.GetBucketLocationOutput](t)(c.GetBucketLocation(ctx, &s3.GetBucketLocationInput{Bucket: &b}))
+		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b,
+			CreateBucketConfiguration: &types.CreateBucketConfiguration{LocationConstraint: "eu-west-1"}}))(t)
+		loc := testutil.MustGet(c.GetBucketLocation(ctx, &s3.GetBucketLocationInput{Bucket: &b}))(t)
 		if loc.LocationConstraint != "eu-west-1" {
 			t.Errorf("LocationConstraint = %q, want eu-west-1", loc.LocationConstraint)
 		}
@@ -84,12 +85,12 @@ func TestGoSDKBuckets(t *testing.T) {
 		for i := range 7 {
 			b := fmt.Sprintf("%s-%d", prefix, i)
 			want = append(want, b)
-			must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))
+			testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))(t)
 		}
 		var got []string
 		pages := s3.NewListBucketsPaginator(c, &s3.ListBucketsInput{Prefix: &prefix, MaxBuckets: aws.Int32(3)})
 		for n := 0; pages.HasMorePages(); n++ {
-			page := must[*s3.ListBucketsOutput](t)(pages.NextPage(ctx))
+			page := testutil.MustGet(pages.NextPage(ctx))(t)
 			if len(page.Buckets) > 3 || n > 3 {
 				t.Fatalf("page %d holds %d buckets, want at most 3", n, len(page.Buckets))
 			}
@@ -110,12 +111,12 @@ func TestGoSDKBuckets(t *testing.T) {
 		_, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: &b})
 		wantCode(t, err, "NoSuchTagSet", 404)
 		set := []types.Tag{{Key: aws.String("team"), Value: aws.String("storage é")}, {Key: aws.String("empty"), Value: aws.String("")}}
-		must[*s3.PutBucketTaggingOutput](t)(c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{Bucket: &b, Tagging: &types.Tagging{TagSet: set}}))
-		tags := must[*s3.GetBucketTaggingOutput](t)(c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: &b}))
+		testutil.MustGet(c.PutBucketTagging(ctx, &s3.PutBucketTaggingInput{Bucket: &b, Tagging: &types.Tagging{TagSet: set}}))(t)
+		tags := testutil.MustGet(c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: &b}))(t)
 		if !sameTags(tags.TagSet, set) {
 			t.Errorf("tags = %v", tagStrings(tags.TagSet))
 		}
-		must[*s3.DeleteBucketTaggingOutput](t)(c.DeleteBucketTagging(ctx, &s3.DeleteBucketTaggingInput{Bucket: &b}))
+		testutil.MustGet(c.DeleteBucketTagging(ctx, &s3.DeleteBucketTaggingInput{Bucket: &b}))(t)
 		_, err = c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: &b})
 		wantCode(t, err, "NoSuchTagSet", 404)
 	})
@@ -124,7 +125,7 @@ func TestGoSDKBuckets(t *testing.T) {
 		b := newBucket(t, c)
 		put(t, c, b, "stays", []byte("here"))
 		// Amazon answers 200 to the owner in us-east-1, where this server is, and 409 elsewhere.
-		must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))
+		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))(t)
 		wantBytes(t, "object after a second CreateBucket", get(t, c, b, "stays"), []byte("here"))
 	})
 }

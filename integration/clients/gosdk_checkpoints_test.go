@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestCheckpoints is how backup programs for virtual machines (Veeam and its like) keep immutable copies: the bucket is checked first,
@@ -24,11 +25,11 @@ func TestCheckpoints(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		c, ctx := goClient(t, s), t.Context()
 		b := bucketName(t)
-		must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))
-		if v := must[*s3.GetBucketVersioningOutput](t)(c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b})); v.Status != "Enabled" {
+		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
+		if v := testutil.MustGet(c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b}))(t); v.Status != "Enabled" {
 			t.Fatalf("versioning is %q", v.Status)
 		}
-		if l := must[*s3.GetObjectLockConfigurationOutput](t)(c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b})).ObjectLockConfiguration; l.ObjectLockEnabled != "Enabled" || l.Rule != nil {
+		if l := testutil.MustGet(c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b}))(t).ObjectLockConfiguration; l.ObjectLockEnabled != "Enabled" || l.Rule != nil {
 			t.Fatalf("the lock is %+v", l)
 		}
 		// until is a while from now, as dates of locks are: in whole seconds.
@@ -38,14 +39,14 @@ func TestCheckpoints(t *testing.T) {
 		write := func(key string, data []byte, end *time.Time) types.ObjectIdentifier {
 			t.Helper()
 			sum := md5.Sum(data)
-			out := must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data), ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:])),
-				ObjectLockMode: "COMPLIANCE", ObjectLockRetainUntilDate: end}))
+			out := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data), ContentMD5: aws.String(base64.StdEncoding.EncodeToString(sum[:])),
+				ObjectLockMode: "COMPLIANCE", ObjectLockRetainUntilDate: end}))(t)
 			return types.ObjectIdentifier{Key: &key, VersionId: out.VersionId}
 		}
 		// drop deletes versions, and says how many are gone; every other one has to be refused for its lock.
 		drop := func(versions ...types.ObjectIdentifier) int {
 			t.Helper()
-			out := must[*s3.DeleteObjectsOutput](t)(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: versions}}))
+			out := testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: versions}}))(t)
 			for _, e := range out.Errors {
 				if aws.ToString(e.Code) != "AccessDenied" || aws.ToString(e.VersionId) == "" {
 					t.Errorf("delete of %s: %s", aws.ToString(e.Key), aws.ToString(e.Code))
@@ -65,8 +66,8 @@ func TestCheckpoints(t *testing.T) {
 		first := write("checkpoints/1", []byte("0 1 2 3 4 5"), short)
 		// The second run needs half of them.
 		for _, block := range blocks[3:] {
-			must[*s3.PutObjectRetentionOutput](t)(c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId,
-				Retention: &types.ObjectLockRetention{Mode: "COMPLIANCE", RetainUntilDate: until(time.Hour)}}))
+			testutil.MustGet(c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId,
+				Retention: &types.ObjectLockRetention{Mode: "COMPLIANCE", RetainUntilDate: until(time.Hour)}}))(t)
 			_, err := c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId, BypassGovernanceRetention: aws.Bool(true),
 				Retention: &types.ObjectLockRetention{Mode: "COMPLIANCE", RetainUntilDate: until(time.Minute)}})
 			wantCode(t, err, "AccessDenied", 403)

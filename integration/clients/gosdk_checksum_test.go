@@ -21,6 +21,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // checksumCase ties an algorithm to its fields in the SDK's types and to an independent computation.
@@ -81,7 +82,7 @@ func TestGoSDKChecksums(t *testing.T) {
 		b := newBucket(t, c)
 		head := func(t *testing.T, key string) *s3.HeadObjectOutput {
 			t.Helper()
-			return must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key, ChecksumMode: types.ChecksumModeEnabled}))
+			return testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key, ChecksumMode: types.ChecksumModeEnabled}))(t)
 		}
 
 		for _, cc := range checksumCases {
@@ -95,14 +96,14 @@ func TestGoSDKChecksums(t *testing.T) {
 					} else {
 						cc.setPut(in, cc.base64(body))
 					}
-					must[*s3.PutObjectOutput](t)(c.PutObject(ctx, in))
+					testutil.MustGet(c.PutObject(ctx, in))(t)
 					h := head(t, key)
 					if got, want := cc.ofHead(h), cc.base64(body); got != want || h.ChecksumType != types.ChecksumTypeFullObject {
 						t.Errorf("HeadObject says %q %s, want %q FULL_OBJECT", got, h.ChecksumType, want)
 					}
-					out := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, ChecksumMode: types.ChecksumModeEnabled}))
+					out := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, ChecksumMode: types.ChecksumModeEnabled}))(t)
 					wantBytes(t, key, readAll(t, out.Body), body) // the SDK verifies what it knows while reading
-					part := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=1-5"), ChecksumMode: types.ChecksumModeEnabled}))
+					part := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=1-5"), ChecksumMode: types.ChecksumModeEnabled}))(t)
 					wantBytes(t, "range", readAll(t, part.Body), body[1:6])
 				})
 			}
@@ -133,7 +134,7 @@ func TestGoSDKChecksums(t *testing.T) {
 		t.Run("md5 header", func(t *testing.T) {
 			sum := md5.Sum([]byte("hello"))
 			good := base64.StdEncoding.EncodeToString(sum[:])
-			must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("md5"), Body: bytes.NewReader([]byte("hello")), ContentMD5: &good}))
+			testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("md5"), Body: bytes.NewReader([]byte("hello")), ContentMD5: &good}))(t)
 			_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("md5-bad"), Body: bytes.NewReader([]byte("hellx")), ContentMD5: &good})
 			wantCode(t, err, "BadDigest", 400)
 			_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("md5-bad"), Body: bytes.NewReader([]byte("hello")), ContentMD5: aws.String("not base64")})
@@ -157,13 +158,13 @@ func TestGoSDKChecksums(t *testing.T) {
 					}
 					t.Run(fmt.Sprint(cc.alg, " ", kind), func(t *testing.T) {
 						key := fmt.Sprint("mp/", cc.alg, "/", kind)
-						up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key, ChecksumAlgorithm: cc.alg, ChecksumType: kind}))
+						up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key, ChecksumAlgorithm: cc.alg, ChecksumType: kind}))(t)
 						if up.ChecksumAlgorithm != cc.alg || up.ChecksumType != kind {
 							t.Errorf("CreateMultipartUpload says %s %s", up.ChecksumAlgorithm, up.ChecksumType)
 						}
 						var done []types.CompletedPart
 						for i, p := range [][]byte{p1, p2} {
-							out := must[*s3.UploadPartOutput](t)(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(int32(i + 1)), Body: bytes.NewReader(p), ChecksumAlgorithm: cc.alg}))
+							out := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(int32(i + 1)), Body: bytes.NewReader(p), ChecksumAlgorithm: cc.alg}))(t)
 							part := types.CompletedPart{PartNumber: aws.Int32(int32(i + 1)), ETag: out.ETag, ChecksumCRC32: out.ChecksumCRC32, ChecksumCRC32C: out.ChecksumCRC32C,
 								ChecksumCRC64NVME: out.ChecksumCRC64NVME, ChecksumSHA1: out.ChecksumSHA1, ChecksumSHA256: out.ChecksumSHA256}
 							if part.ChecksumCRC32 == nil && part.ChecksumCRC32C == nil && part.ChecksumCRC64NVME == nil && part.ChecksumSHA1 == nil && part.ChecksumSHA256 == nil {
@@ -171,8 +172,8 @@ func TestGoSDKChecksums(t *testing.T) {
 							}
 							done = append(done, part)
 						}
-						must[*s3.CompleteMultipartUploadOutput](t)(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
-							ChecksumType: kind, MultipartUpload: &types.CompletedMultipartUpload{Parts: done}}))
+						testutil.MustGet(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
+							ChecksumType: kind, MultipartUpload: &types.CompletedMultipartUpload{Parts: done}}))(t)
 						want := cc.base64(whole)
 						if kind == types.ChecksumTypeComposite {
 							want = base64.StdEncoding.EncodeToString(cc.sum(append(cc.sum(p1), cc.sum(p2)...))) + "-2"
@@ -182,8 +183,8 @@ func TestGoSDKChecksums(t *testing.T) {
 							t.Errorf("HeadObject says %q %s, want %q %s", got, h.ChecksumType, want, kind)
 						}
 						wantBytes(t, key, get(t, c, b, key), whole)
-						attrs := must[*s3.GetObjectAttributesOutput](t)(c.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: &b, Key: &key,
-							ObjectAttributes: []types.ObjectAttributes{"Checksum", "ObjectParts"}}))
+						attrs := testutil.MustGet(c.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: &b, Key: &key,
+							ObjectAttributes: []types.ObjectAttributes{"Checksum", "ObjectParts"}}))(t)
 						if attrs.Checksum == nil || attrs.Checksum.ChecksumType != kind {
 							t.Errorf("GetObjectAttributes checksum = %+v", attrs.Checksum)
 						}
@@ -192,8 +193,8 @@ func TestGoSDKChecksums(t *testing.T) {
 			}
 			t.Run("wrong at the end", func(t *testing.T) {
 				key := "mp/wrong"
-				up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key, ChecksumAlgorithm: "CRC32", ChecksumType: "FULL_OBJECT"}))
-				out := must[*s3.UploadPartOutput](t)(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(p2), ChecksumAlgorithm: "CRC32"}))
+				up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key, ChecksumAlgorithm: "CRC32", ChecksumType: "FULL_OBJECT"}))(t)
+				out := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(p2), ChecksumAlgorithm: "CRC32"}))(t)
 				part := types.CompletedPart{PartNumber: aws.Int32(1), ETag: out.ETag, ChecksumCRC32: out.ChecksumCRC32}
 				_, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId, ChecksumType: "FULL_OBJECT",
 					ChecksumCRC32: aws.String(checksumCases[0].base64([]byte("other"))), MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{part}}})
@@ -208,11 +209,11 @@ func TestGoSDKChecksums(t *testing.T) {
 		t.Run("copy", func(t *testing.T) {
 			body := []byte("copied with another checksum")
 			put(t, c, b, "cs", body)
-			must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("cd"), CopySource: aws.String(b + "/cs"), ChecksumAlgorithm: "SHA256"}))
+			testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("cd"), CopySource: aws.String(b + "/cs"), ChecksumAlgorithm: "SHA256"}))(t)
 			if h := head(t, "cd"); aws.ToString(h.ChecksumSHA256) != checksumCases[4].base64(body) {
 				t.Errorf("SHA256 of the copy = %q", aws.ToString(h.ChecksumSHA256))
 			}
-			must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("ck"), CopySource: aws.String(b + "/cs")}))
+			testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("ck"), CopySource: aws.String(b + "/cs")}))(t)
 			if h := head(t, "ck"); aws.ToString(h.ChecksumCRC32) != checksumCases[0].base64(body) {
 				t.Errorf("CRC32 of the copy = %q, want the source's", aws.ToString(h.ChecksumCRC32))
 			}

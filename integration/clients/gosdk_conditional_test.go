@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestGoSDKConditions(t *testing.T) {
@@ -25,7 +26,7 @@ func TestGoSDKConditions(t *testing.T) {
 		key := "read"
 		etag := put(t, c, b, key, []byte("v1")).ETag
 		other := aws.String(`"00000000000000000000000000000000"`)
-		modified := must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key})).LastModified
+		modified := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t).LastModified
 		past, future := aws.Time(time.Now().Add(-time.Hour)), aws.Time(time.Now().Add(time.Hour))
 		for _, tc := range []struct {
 			name   string
@@ -71,17 +72,17 @@ func TestGoSDKConditions(t *testing.T) {
 		}
 		_, err := do("x", func(in *s3.PutObjectInput) { in.IfMatch = aws.String(`"abc"`) })
 		wantCode(t, err, "NoSuchKey", 404)
-		first := must[*s3.PutObjectOutput](t)(do("v1", func(in *s3.PutObjectInput) { in.IfNoneMatch = aws.String("*") }))
+		first := testutil.MustGet(do("v1", func(in *s3.PutObjectInput) { in.IfNoneMatch = aws.String("*") }))(t)
 		_, err = do("v2", func(in *s3.PutObjectInput) { in.IfNoneMatch = aws.String("*") })
 		wantCode(t, err, "PreconditionFailed", 412)
 		_, err = do("v2", func(in *s3.PutObjectInput) { in.IfMatch = aws.String(`"00000000000000000000000000000000"`) })
 		wantCode(t, err, "PreconditionFailed", 412)
 		wantBytes(t, "after refused puts", get(t, c, b, key), []byte("v1"))
-		second := must[*s3.PutObjectOutput](t)(do("v2", func(in *s3.PutObjectInput) { in.IfMatch = first.ETag }))
-		must[*s3.PutObjectOutput](t)(do("v3", func(in *s3.PutObjectInput) { in.IfMatch = aws.String(strings.Trim(*second.ETag, `"`)) }))
+		second := testutil.MustGet(do("v2", func(in *s3.PutObjectInput) { in.IfMatch = first.ETag }))(t)
+		testutil.MustGet(do("v3", func(in *s3.PutObjectInput) { in.IfMatch = aws.String(strings.Trim(*second.ETag, `"`)) }))(t)
 		wantBytes(t, "after If-Match", get(t, c, b, key), []byte("v3"))
-		must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))
-		must[*s3.PutObjectOutput](t)(do("v4", func(in *s3.PutObjectInput) { in.IfNoneMatch = aws.String("*") }))
+		testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))(t)
+		testutil.MustGet(do("v4", func(in *s3.PutObjectInput) { in.IfNoneMatch = aws.String("*") }))(t)
 	})
 
 	t.Run("delete", func(t *testing.T) {
@@ -90,13 +91,13 @@ func TestGoSDKConditions(t *testing.T) {
 		_, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key, IfMatch: aws.String(`"00000000000000000000000000000000"`)})
 		wantCode(t, err, "PreconditionFailed", 412)
 		get(t, c, b, key)
-		must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key, IfMatch: etag}))
+		testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key, IfMatch: etag}))(t)
 		absent(t, c, b, key)
 
 		put(t, c, b, "d1", []byte("1"))
 		e2 := put(t, c, b, "d2", []byte("2")).ETag
-		out := must[*s3.DeleteObjectsOutput](t)(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
-			{Key: aws.String("d1"), ETag: aws.String(`"00000000000000000000000000000000"`)}, {Key: aws.String("d2"), ETag: e2}}}}))
+		out := testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
+			{Key: aws.String("d1"), ETag: aws.String(`"00000000000000000000000000000000"`)}, {Key: aws.String("d2"), ETag: e2}}}}))(t)
 		if len(out.Errors) != 1 || aws.ToString(out.Errors[0].Code) != "PreconditionFailed" || len(out.Deleted) != 1 {
 			t.Errorf("DeleteObjects with ETags: deleted %v errors %v", out.Deleted, out.Errors)
 		}
@@ -114,7 +115,7 @@ func TestGoSDKConditions(t *testing.T) {
 		_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("cdst"), CopySource: from, CopySourceIfUnmodifiedSince: aws.Time(time.Now().Add(-time.Hour))})
 		wantCode(t, err, "PreconditionFailed", 412)
 		absent(t, c, b, "cdst")
-		must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("cdst"), CopySource: from, CopySourceIfMatch: etag, IfNoneMatch: aws.String("*")}))
+		testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("cdst"), CopySource: from, CopySourceIfMatch: etag, IfNoneMatch: aws.String("*")}))(t)
 		_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("cdst"), CopySource: from, IfNoneMatch: aws.String("*")})
 		wantCode(t, err, "PreconditionFailed", 412)
 	})
@@ -122,8 +123,8 @@ func TestGoSDKConditions(t *testing.T) {
 	t.Run("complete", func(t *testing.T) {
 		key := "complete"
 		complete := func(set func(*s3.CompleteMultipartUploadInput)) error {
-			up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))
-			part := must[*s3.UploadPartOutput](t)(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("part")}))
+			up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))(t)
+			part := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: strings.NewReader("part")}))(t)
 			in := &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId, MultipartUpload: &types.CompletedMultipartUpload{
 				Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}}
 			set(in)

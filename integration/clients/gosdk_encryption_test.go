@@ -20,6 +20,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // customerKey is a key of SSE-C as the SDK wants it: raw, and its MD5 in base64.
@@ -38,9 +39,9 @@ func TestGoSDKEncryption(t *testing.T) {
 	read := func(t *testing.T, in *s3.GetObjectInput, want []byte) *s3.GetObjectOutput {
 		t.Helper()
 		in.ChecksumMode = types.ChecksumModeEnabled
-		out := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, in))
+		out := testutil.MustGet(c.GetObject(ctx, in))(t)
 		defer out.Body.Close()
-		if got := must[[]byte](t)(io.ReadAll(out.Body)); !bytes.Equal(got, want) {
+		if got := testutil.MustGet(io.ReadAll(out.Body))(t); !bytes.Equal(got, want) {
 			t.Errorf("%s reads otherwise: %d bytes", *in.Key, len(got))
 		}
 		return out
@@ -48,8 +49,8 @@ func TestGoSDKEncryption(t *testing.T) {
 
 	t.Run("SSE-S3", func(t *testing.T) {
 		key := "s3"
-		put := must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
-			ServerSideEncryption: types.ServerSideEncryptionAes256, ChecksumAlgorithm: types.ChecksumAlgorithmSha256}))
+		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
+			ServerSideEncryption: types.ServerSideEncryptionAes256, ChecksumAlgorithm: types.ChecksumAlgorithmSha256}))(t)
 		got := read(t, &s3.GetObjectInput{Bucket: &b, Key: &key}, data)
 		if put.ServerSideEncryption != "AES256" || got.ServerSideEncryption != "AES256" || put.SSEKMSKeyId != nil {
 			t.Errorf("put says %q, get %q", put.ServerSideEncryption, got.ServerSideEncryption)
@@ -57,18 +58,18 @@ func TestGoSDKEncryption(t *testing.T) {
 		if strings.Trim(*put.ETag, `"`) != hexMD5(data) {
 			t.Errorf("ETag %s is not the MD5", *put.ETag)
 		}
-		part := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=65519-131050")}))
+		part := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=65519-131050")}))(t)
 		defer part.Body.Close()
-		if got := must[[]byte](t)(io.ReadAll(part.Body)); !bytes.Equal(got, data[65519:131051]) {
+		if got := testutil.MustGet(io.ReadAll(part.Body))(t); !bytes.Equal(got, data[65519:131051]) {
 			t.Error("the range reads otherwise")
 		}
-		cp := must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/" + key)}))
+		cp := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/" + key)}))(t)
 		if cp.ServerSideEncryption != "" {
 			t.Errorf("the copy says %q", cp.ServerSideEncryption)
 		}
 		// Onto itself, since the encryption changes.
-		cp = must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &key, CopySource: aws.String(b + "/" + key),
-			ServerSideEncryption: types.ServerSideEncryptionAwsKms}))
+		cp = testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &key, CopySource: aws.String(b + "/" + key),
+			ServerSideEncryption: types.ServerSideEncryptionAwsKms}))(t)
 		if cp.ServerSideEncryption != "aws:kms" {
 			t.Errorf("the copy says %q", cp.ServerSideEncryption)
 		}
@@ -76,7 +77,7 @@ func TestGoSDKEncryption(t *testing.T) {
 	})
 
 	t.Run("SSE-KMS", func(t *testing.T) {
-		out := must[string](t)(s.CLI("admin", "kms", "create-key", "--alias", "sdk"))
+		out := testutil.MustGet(s.CLI("admin", "kms", "create-key", "--alias", "sdk"))(t)
 		var made struct{ ID, ARN string }
 		if err := json.Unmarshal([]byte(out), &made); err != nil {
 			t.Fatal(err)
@@ -85,8 +86,8 @@ func TestGoSDKEncryption(t *testing.T) {
 		for _, name := range []string{made.ID, made.ARN, "alias/sdk"} {
 			for _, method := range []types.ServerSideEncryption{types.ServerSideEncryptionAwsKms, types.ServerSideEncryptionAwsKmsDsse} {
 				key := "kms/" + name
-				put := must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
-					ServerSideEncryption: method, SSEKMSKeyId: &name, SSEKMSEncryptionContext: &context, BucketKeyEnabled: aws.Bool(method == "aws:kms")}))
+				put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
+					ServerSideEncryption: method, SSEKMSKeyId: &name, SSEKMSEncryptionContext: &context, BucketKeyEnabled: aws.Bool(method == "aws:kms")}))(t)
 				got := read(t, &s3.GetObjectInput{Bucket: &b, Key: &key}, data)
 				for what, o := range map[string]struct {
 					method types.ServerSideEncryption
@@ -102,9 +103,9 @@ func TestGoSDKEncryption(t *testing.T) {
 				}
 			}
 		}
-		must[string](t)(s.CLI("admin", "kms", "rotate-key", "alias/sdk"))
+		testutil.MustGet(s.CLI("admin", "kms", "rotate-key", "alias/sdk"))(t)
 		read(t, &s3.GetObjectInput{Bucket: &b, Key: aws.String("kms/alias/sdk")}, data)
-		must[string](t)(s.CLI("admin", "kms", "disable-key", made.ID))
+		testutil.MustGet(s.CLI("admin", "kms", "disable-key", made.ID))(t)
 		_, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: aws.String("kms/alias/sdk")})
 		wantCode(t, err, "KMS.DisabledException", 400)
 		_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("no"), ServerSideEncryption: "aws:kms", SSEKMSKeyId: aws.String("alias/none")})
@@ -115,8 +116,8 @@ func TestGoSDKEncryption(t *testing.T) {
 		key := "customer"
 		alg, k, sum := customerKey(7)
 		_, k2, sum2 := customerKey(8)
-		put := must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
-			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))
+		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
+			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))(t)
 		if aws.ToString(put.SSECustomerAlgorithm) != "AES256" || aws.ToString(put.SSECustomerKeyMD5) != *sum || put.ServerSideEncryption != "" {
 			t.Errorf("put = %+v", put)
 		}
@@ -136,12 +137,12 @@ func TestGoSDKEncryption(t *testing.T) {
 		_, err = c.GetObjectAttributes(ctx, attributes)
 		wantCode(t, err, "InvalidRequest", 400)
 		attributes.SSECustomerAlgorithm, attributes.SSECustomerKey, attributes.SSECustomerKeyMD5 = alg, k, sum
-		if out := must[*s3.GetObjectAttributesOutput](t)(c.GetObjectAttributes(ctx, attributes)); *out.ObjectSize != int64(len(data)) {
+		if out := testutil.MustGet(c.GetObjectAttributes(ctx, attributes))(t); *out.ObjectSize != int64(len(data)) {
 			t.Errorf("size %d", *out.ObjectSize)
 		}
-		cp := must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("customer2"), CopySource: aws.String(b + "/" + key),
+		cp := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("customer2"), CopySource: aws.String(b + "/" + key),
 			CopySourceSSECustomerAlgorithm: alg, CopySourceSSECustomerKey: k, CopySourceSSECustomerKeyMD5: sum,
-			SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2}))
+			SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2}))(t)
 		if aws.ToString(cp.SSECustomerKeyMD5) != *sum2 {
 			t.Errorf("copy says %s", aws.ToString(cp.SSECustomerKeyMD5))
 		}
@@ -151,26 +152,26 @@ func TestGoSDKEncryption(t *testing.T) {
 	t.Run("multipart", func(t *testing.T) {
 		key := "parts"
 		alg, k, sum := customerKey(7)
-		up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key,
-			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))
+		up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key,
+			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))(t)
 		p1, p2 := harness.Bytes(1, 5*mib+3), harness.Bytes(2, 100_000)
 		var parts []types.CompletedPart
 		for i, p := range [][]byte{p1, p2} {
 			n := int32(i + 1)
-			out := must[*s3.UploadPartOutput](t)(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
-				Body: bytes.NewReader(p), SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))
+			out := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
+				Body: bytes.NewReader(p), SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))(t)
 			parts = append(parts, types.CompletedPart{PartNumber: &n, ETag: out.ETag})
 		}
 		n := int32(3)
 		_, err := c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n, Body: bytes.NewReader(p2)})
 		wantCode(t, err, "InvalidRequest", 400)
-		copied := must[*s3.UploadPartCopyOutput](t)(c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
+		copied := testutil.MustGet(c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
 			CopySource: aws.String(b + "/customer"), CopySourceSSECustomerAlgorithm: alg, CopySourceSSECustomerKey: k, CopySourceSSECustomerKeyMD5: sum,
-			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum, CopySourceRange: aws.String("bytes=1-70000")}))
+			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum, CopySourceRange: aws.String("bytes=1-70000")}))(t)
 		// The second part is the last that may be small.
 		parts = append(parts[:1], types.CompletedPart{PartNumber: &n, ETag: copied.CopyPartResult.ETag})
-		must[*s3.CompleteMultipartUploadOutput](t)(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
-			MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))
+		testutil.MustGet(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
+			MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))(t)
 		read(t, &s3.GetObjectInput{Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum},
 			append(bytes.Clone(p1), data[1:70001]...))
 	})
@@ -179,21 +180,21 @@ func TestGoSDKEncryption(t *testing.T) {
 		b := newBucket(t, c)
 		_, err := c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b})
 		wantCode(t, err, "ServerSideEncryptionConfigurationNotFoundError", 404)
-		must[*s3.PutBucketEncryptionOutput](t)(c.PutBucketEncryption(ctx, &s3.PutBucketEncryptionInput{Bucket: &b,
+		testutil.MustGet(c.PutBucketEncryption(ctx, &s3.PutBucketEncryptionInput{Bucket: &b,
 			ServerSideEncryptionConfiguration: &types.ServerSideEncryptionConfiguration{Rules: []types.ServerSideEncryptionRule{{
-				ApplyServerSideEncryptionByDefault: &types.ServerSideEncryptionByDefault{SSEAlgorithm: "aws:kms"}, BucketKeyEnabled: aws.Bool(true)}}}}))
-		got := must[*s3.GetBucketEncryptionOutput](t)(c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b}))
+				ApplyServerSideEncryptionByDefault: &types.ServerSideEncryptionByDefault{SSEAlgorithm: "aws:kms"}, BucketKeyEnabled: aws.Bool(true)}}}}))(t)
+		got := testutil.MustGet(c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b}))(t)
 		rule := got.ServerSideEncryptionConfiguration.Rules[0]
 		if rule.ApplyServerSideEncryptionByDefault.SSEAlgorithm != "aws:kms" || !*rule.BucketKeyEnabled {
 			t.Errorf("rule = %+v", rule)
 		}
-		put := must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: bytes.NewReader(data)}))
+		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: bytes.NewReader(data)}))(t)
 		if put.ServerSideEncryption != "aws:kms" || !aws.ToBool(put.BucketKeyEnabled) {
 			t.Errorf("put says %s", put.ServerSideEncryption)
 		}
 		read(t, &s3.GetObjectInput{Bucket: &b, Key: aws.String("k")}, data)
-		must[*s3.DeleteBucketEncryptionOutput](t)(c.DeleteBucketEncryption(ctx, &s3.DeleteBucketEncryptionInput{Bucket: &b}))
-		put = must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k")}))
+		testutil.MustGet(c.DeleteBucketEncryption(ctx, &s3.DeleteBucketEncryptionInput{Bucket: &b}))(t)
+		put = testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k")}))(t)
 		if put.ServerSideEncryption != "" {
 			t.Errorf("put without default says %s", put.ServerSideEncryption)
 		}
@@ -206,8 +207,8 @@ func TestEncryptionByDefault(t *testing.T) {
 	c := goClient(t, s)
 	b := newBucket(t, c)
 	ctx := t.Context()
-	put := must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: strings.NewReader("x")}))
-	got := must[*s3.GetBucketEncryptionOutput](t)(c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b}))
+	put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: strings.NewReader("x")}))(t)
+	got := testutil.MustGet(c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b}))(t)
 	if rule := got.ServerSideEncryptionConfiguration.Rules[0].ApplyServerSideEncryptionByDefault; put.ServerSideEncryption != "AES256" || rule.SSEAlgorithm != "AES256" {
 		t.Errorf("put says %s, bucket %s", put.ServerSideEncryption, rule.SSEAlgorithm)
 	}
@@ -220,7 +221,7 @@ func TestEncryptionByDefault(t *testing.T) {
 // filesBelow is everything in the data folders of a server and in its log, but for the file that is there to hold a secret.
 func filesBelow(t *testing.T, s *harness.Server) []byte {
 	t.Helper()
-	all := must[[]byte](t)(os.ReadFile(s.LogFile))
+	all := testutil.MustGet(os.ReadFile(s.LogFile))(t)
 	for _, dir := range s.Data {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || !d.Type().IsRegular() || d.Name() == "credentials" { // the root's, for "aureole env"
@@ -248,8 +249,8 @@ func TestEncryptedAtRest(t *testing.T) {
 	alg, k, sum := customerKey(11)
 	rawKey := harness.Bytes(11, 32)
 	const userSecret = "user/secret+key0123456789abcdefABCDEF000"
-	must[string](t)(s.CLI("admin", "user", "create", "resting", "--access-key", "AKIARESTING000000001", "--secret-key", userSecret))
-	must[string](t)(s.CLI("admin", "target", "put", "hook", "--kind", "webhook", "--url", "http://127.0.0.1:1/", "--secret", "token-of-the-webhook"))
+	testutil.MustGet(s.CLI("admin", "user", "create", "resting", "--access-key", "AKIARESTING000000001", "--secret-key", userSecret))(t)
+	testutil.MustGet(s.CLI("admin", "target", "put", "hook", "--kind", "webhook", "--url", "http://127.0.0.1:1/", "--secret", "token-of-the-webhook"))(t)
 	type stored struct {
 		key    string
 		secret []byte // random, so that no compression of the store's hides it
@@ -263,21 +264,21 @@ func TestEncryptedAtRest(t *testing.T) {
 			o := stored{fmt.Sprint(i, "-", j), harness.Bytes(uint64(1000+10*i+j), 64), j == 0, j == 4}
 			data := append(bytes.Clone(o.secret), harness.Bytes(uint64(j), size)...)
 			how.Bucket, how.Key, how.Body = &b, &o.key, bytes.NewReader(data)
-			must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &how))
+			testutil.MustGet(c.PutObject(ctx, &how))(t)
 			all = append(all, o)
 
 			// A part of an upload that is left as it is.
 			o = stored{o.key + "-part", harness.Bytes(uint64(2000+10*i+j), 64), j == 0, j == 4}
-			up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &o.key,
-				ServerSideEncryption: how.ServerSideEncryption, SSECustomerAlgorithm: how.SSECustomerAlgorithm, SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))
+			up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &o.key,
+				ServerSideEncryption: how.ServerSideEncryption, SSECustomerAlgorithm: how.SSECustomerAlgorithm, SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))(t)
 			data = append(bytes.Clone(o.secret), harness.Bytes(uint64(j), size)...)
-			must[*s3.UploadPartOutput](t)(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &o.key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(data),
-				SSECustomerAlgorithm: how.SSECustomerAlgorithm, SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))
+			testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &o.key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(data),
+				SSECustomerAlgorithm: how.SSECustomerAlgorithm, SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))(t)
 			parts = append(parts, o)
 		}
 	}
-	must[string](t)(s.CLI("admin", "kms", "rotate-key", "aureole/s3"))
-	must[string](t)(s.CLI("admin", "kms", "rotate-key", "alias/aws/s3"))
+	testutil.MustGet(s.CLI("admin", "kms", "rotate-key", "aureole/s3"))(t)
+	testutil.MustGet(s.CLI("admin", "kms", "rotate-key", "alias/aws/s3"))(t)
 
 	search := func(when string) {
 		t.Helper()
@@ -301,7 +302,7 @@ func TestEncryptedAtRest(t *testing.T) {
 			if o.sseC {
 				in.SSECustomerAlgorithm, in.SSECustomerKey, in.SSECustomerKeyMD5 = alg, k, sum
 			}
-			out := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, in))
+			out := testutil.MustGet(c.GetObject(ctx, in))(t)
 			if got := readAll(t, out.Body); !bytes.HasPrefix(got, o.secret) {
 				t.Errorf("%s: %s reads otherwise", when, o.key)
 			}
@@ -318,10 +319,10 @@ func TestEncryptedAtRest(t *testing.T) {
 		put(t, c, b, fmt.Sprint("filler-", i), harness.Bytes(uint64(5000+i), 400_000))
 	}
 	for i := range 60 {
-		must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String(fmt.Sprint("filler-", i))}))
+		testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String(fmt.Sprint("filler-", i))}))(t)
 	}
-	must[string](t)(s.CLI("admin", "gc"))
-	must[string](t)(s.CLI("admin", "compact"))
+	testutil.MustGet(s.CLI("admin", "gc"))(t)
+	testutil.MustGet(s.CLI("admin", "compact"))(t)
 	read("after compaction")
 	if err := s.Stop(ctx); err != nil {
 		t.Fatal(err)

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
 	"mime/multipart"
 	"net/http"
@@ -18,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -34,7 +34,7 @@ func TestEverythingIsKept(t *testing.T) {
 
 	for _, locked := range []bool{false, true} {
 		b := bucketName(t)
-		must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: &locked, ObjectOwnership: "ObjectWriter"}))
+		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: &locked, ObjectOwnership: "ObjectWriter"}))(t)
 		in := s3.PutObjectInput{Bucket: &b, CacheControl: aws.String("max-age=5"), ContentDisposition: aws.String("inline"), ContentEncoding: aws.String("x-none"),
 			ContentLanguage: aws.String("de"), ContentType: aws.String("text/x"), Expires: &expires, Metadata: metadata, Tagging: aws.String(tags), StorageClass: "STANDARD_IA",
 			ServerSideEncryption: "AES256", ACL: "public-read", WebsiteRedirectLocation: aws.String("/elsewhere"), ChecksumAlgorithm: "SHA256"}
@@ -45,23 +45,23 @@ func TestEverythingIsKept(t *testing.T) {
 			"put": func(key string) {
 				in := in
 				in.Key, in.Body = &key, bytes.NewReader(data)
-				must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &in))
+				testutil.MustGet(c.PutObject(ctx, &in))(t)
 			},
 			"parts": func(key string) {
-				up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key, CacheControl: in.CacheControl,
+				up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key, CacheControl: in.CacheControl,
 					ContentDisposition: in.ContentDisposition, ContentEncoding: in.ContentEncoding, ContentLanguage: in.ContentLanguage, ContentType: in.ContentType, Expires: in.Expires, Metadata: in.Metadata,
 					Tagging: in.Tagging, StorageClass: in.StorageClass, ServerSideEncryption: in.ServerSideEncryption, ACL: in.ACL, WebsiteRedirectLocation: in.WebsiteRedirectLocation,
-					ChecksumAlgorithm: in.ChecksumAlgorithm, ObjectLockMode: in.ObjectLockMode, ObjectLockRetainUntilDate: in.ObjectLockRetainUntilDate, ObjectLockLegalHoldStatus: in.ObjectLockLegalHoldStatus}))
-				part := must[*s3.UploadPartOutput](t)(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(data), ChecksumAlgorithm: "SHA256"}))
-				must[*s3.CompleteMultipartUploadOutput](t)(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
-					MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag, ChecksumSHA256: part.ChecksumSHA256}}}}))
+					ChecksumAlgorithm: in.ChecksumAlgorithm, ObjectLockMode: in.ObjectLockMode, ObjectLockRetainUntilDate: in.ObjectLockRetainUntilDate, ObjectLockLegalHoldStatus: in.ObjectLockLegalHoldStatus}))(t)
+				part := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(data), ChecksumAlgorithm: "SHA256"}))(t)
+				testutil.MustGet(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
+					MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag, ChecksumSHA256: part.ChecksumSHA256}}}}))(t)
 			},
 			"copy with all of its own": func(key string) {
 				put(t, c, b, "source", data)
-				must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &key, CopySource: aws.String(b + "/source"), MetadataDirective: "REPLACE", TaggingDirective: "REPLACE",
+				testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &key, CopySource: aws.String(b + "/source"), MetadataDirective: "REPLACE", TaggingDirective: "REPLACE",
 					CacheControl: in.CacheControl, ContentDisposition: in.ContentDisposition, ContentEncoding: in.ContentEncoding, ContentLanguage: in.ContentLanguage, ContentType: in.ContentType, Expires: in.Expires,
 					Metadata: in.Metadata, Tagging: in.Tagging, StorageClass: in.StorageClass, ServerSideEncryption: in.ServerSideEncryption, ACL: in.ACL, WebsiteRedirectLocation: in.WebsiteRedirectLocation,
-					ChecksumAlgorithm: in.ChecksumAlgorithm, ObjectLockMode: in.ObjectLockMode, ObjectLockRetainUntilDate: in.ObjectLockRetainUntilDate, ObjectLockLegalHoldStatus: in.ObjectLockLegalHoldStatus}))
+					ChecksumAlgorithm: in.ChecksumAlgorithm, ObjectLockMode: in.ObjectLockMode, ObjectLockRetainUntilDate: in.ObjectLockRetainUntilDate, ObjectLockLegalHoldStatus: in.ObjectLockLegalHoldStatus}))(t)
 			},
 			"form": func(key string) {
 				fields := map[string]string{"key": key, "Cache-Control": *in.CacheControl, "Content-Disposition": *in.ContentDisposition, "Content-Encoding": *in.ContentEncoding, "Content-Language": *in.ContentLanguage,
@@ -79,8 +79,8 @@ func TestEverythingIsKept(t *testing.T) {
 			write(key)
 			checkKept(t, c, fmt.Sprintf("%s, locked %t", way, locked), &in, key, data, way != "form")
 			// A copy takes metadata and tags along, and nothing else.
-			must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/" + key)}))
-			copied := must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("copy")}))
+			testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/" + key)}))(t)
+			copied := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("copy")}))(t)
 			if !maps.Equal(copied.Metadata, metadata) || aws.ToString(copied.ContentType) != "text/x" || aws.ToString(copied.CacheControl) != "max-age=5" || aws.ToInt32(copied.TagCount) != 2 || copied.StorageClass != "" ||
 				copied.ServerSideEncryption != "" || copied.WebsiteRedirectLocation != nil || copied.ObjectLockMode != "" || copied.ObjectLockLegalHoldStatus != "" {
 				t.Errorf("%s, locked %t: the copy is %+v", way, locked, copied)
@@ -93,7 +93,7 @@ func TestEverythingIsKept(t *testing.T) {
 func checkKept(t *testing.T, c *s3.Client, what string, in *s3.PutObjectInput, key string, data []byte, sum bool) {
 	t.Helper()
 	ctx := t.Context()
-	got := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: in.Bucket, Key: &key, ChecksumMode: "ENABLED"}))
+	got := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: in.Bucket, Key: &key, ChecksumMode: "ENABLED"}))(t)
 	wantBytes(t, what, readAll(t, got.Body), data)
 	type facts struct {
 		cache, disposition, encoding, language, kind, expires, redirect, class, sse, mode, hold string
@@ -110,11 +110,11 @@ func checkKept(t *testing.T, c *s3.Client, what string, in *s3.PutObjectInput, k
 	if sum && got.ChecksumSHA256 == nil {
 		t.Errorf("%s: no SHA-256 is kept", what)
 	}
-	tagging := must[*s3.GetObjectTaggingOutput](t)(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: in.Bucket, Key: &key}))
+	tagging := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: in.Bucket, Key: &key}))(t)
 	if len(tagging.TagSet) != 2 || *tagging.TagSet[0].Value != "v w" || *tagging.TagSet[1].Key != "x" {
 		t.Errorf("%s: tags %+v", what, tagging.TagSet)
 	}
-	acl := must[*s3.GetObjectAclOutput](t)(c.GetObjectAcl(ctx, &s3.GetObjectAclInput{Bucket: in.Bucket, Key: &key}))
+	acl := testutil.MustGet(c.GetObjectAcl(ctx, &s3.GetObjectAclInput{Bucket: in.Bucket, Key: &key}))(t)
 	public := false
 	for _, g := range acl.Grants {
 		public = public || strings.HasSuffix(aws.ToString(g.Grantee.URI), "/AllUsers") && g.Permission == "READ"
@@ -134,7 +134,7 @@ func postForm(t *testing.T, s *harness.Server, bucket string, fields map[string]
 	for name, value := range fields {
 		conditions = append(conditions, map[string]string{name: value})
 	}
-	policy := must[[]byte](t)(json.Marshal(map[string]any{"expiration": now.Add(time.Minute).Format("2006-01-02T15:04:05.000Z"), "conditions": conditions}))
+	policy := testutil.MustGet(json.Marshal(map[string]any{"expiration": now.Add(time.Minute).Format("2006-01-02T15:04:05.000Z"), "conditions": conditions}))(t)
 	fields["policy"] = base64.StdEncoding.EncodeToString(policy)
 	fields["x-amz-signature"] = signer.String(fields["policy"], now)
 	var body bytes.Buffer
@@ -144,7 +144,7 @@ func postForm(t *testing.T, s *harness.Server, bucket string, fields map[string]
 			t.Fatal(err)
 		}
 	}
-	if _, err := must[io.Writer](t)(w.CreateFormFile("file", "f")).Write(data); err != nil {
+	if _, err := testutil.MustGet(w.CreateFormFile("file", "f"))(t).Write(data); err != nil {
 		t.Fatal(err)
 	}
 	if err := w.Close(); err != nil {

@@ -24,7 +24,7 @@ func TestLifecycleRuns(t *testing.T) {
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_LIFECYCLE_DAY=2s"}})
 	c, ctx := goClient(t, s), t.Context()
 	locked := bucketName(t)
-	must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &locked, ObjectLockEnabledForBucket: aws.Bool(true)}))
+	testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &locked, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
 	plain := newBucket(t, c)
 	day := aws.Int32(1)
 	expire := &types.LifecycleExpiration{Days: day}
@@ -47,22 +47,22 @@ func TestLifecycleRuns(t *testing.T) {
 			if key == "tag/yes" {
 				in.Tagging = aws.String("a=b&c=d")
 			}
-			must[*s3.PutObjectOutput](t)(c.PutObject(ctx, in))
+			testutil.MustGet(c.PutObject(ctx, in))(t)
 		}
 		for _, key := range []string{"up/1", "left/1"} {
-			must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))
+			testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))(t)
 		}
 	}
 	// With versions: one that is replaced, one that is replaced and locked, and a marker that is all that is left of a key.
 	put(t, c, locked, "old/1", []byte("new"))
-	must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &locked, Key: aws.String("old/locked"), Body: bytes.NewReader(harness.Bytes(1, 5)),
-		ObjectLockMode: "COMPLIANCE", ObjectLockRetainUntilDate: aws.Time(time.Now().Add(time.Hour))}))
+	testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &locked, Key: aws.String("old/locked"), Body: bytes.NewReader(harness.Bytes(1, 5)),
+		ObjectLockMode: "COMPLIANCE", ObjectLockRetainUntilDate: aws.Time(time.Now().Add(time.Hour))}))(t)
 	put(t, c, locked, "old/locked", []byte("new"))
-	made := must[*s3.ListObjectVersionsOutput](t)(c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &locked, Prefix: aws.String("mark/")}))
-	must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &locked, Key: aws.String("mark/1")}))
-	must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &locked, Key: aws.String("mark/1"), VersionId: made.Versions[0].VersionId}))
+	made := testutil.MustGet(c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &locked, Prefix: aws.String("mark/")}))(t)
+	testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &locked, Key: aws.String("mark/1")}))(t)
+	testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &locked, Key: aws.String("mark/1"), VersionId: made.Versions[0].VersionId}))(t)
 	for _, b := range []string{plain, locked} {
-		must[*s3.PutBucketLifecycleConfigurationOutput](t)(c.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: &b, LifecycleConfiguration: rules}))
+		testutil.MustGet(c.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: &b, LifecycleConfiguration: rules}))(t)
 	}
 	s.Kill()
 	if err := s.Start(); err != nil {
@@ -72,7 +72,7 @@ func TestLifecycleRuns(t *testing.T) {
 	// state is what is left of a bucket, one line for each version, marker and upload.
 	state := func(b string) (lines []string) {
 		t.Helper()
-		l := must[*s3.ListObjectVersionsOutput](t)(c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &b}))
+		l := testutil.MustGet(c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &b}))(t)
 		for _, v := range l.Versions {
 			line := fmt.Sprint(*v.Key, " ", *v.Size)
 			if !*v.IsLatest {
@@ -86,7 +86,7 @@ func TestLifecycleRuns(t *testing.T) {
 		for _, m := range l.DeleteMarkers {
 			lines = append(lines, *m.Key+" marker")
 		}
-		u := must[*s3.ListMultipartUploadsOutput](t)(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b}))
+		u := testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b}))(t)
 		for _, up := range u.Uploads {
 			lines = append(lines, *up.Key+" upload")
 		}
@@ -117,8 +117,8 @@ func TestLifecycleIsLogged(t *testing.T) {
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_LIFECYCLE_DAY=1s"}})
 	c, ctx := goClient(t, s), t.Context()
 	logs := newBucket(t, c)
-	must[*s3.PutBucketPolicyOutput](t)(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &logs, Policy: aws.String(
-		`{"Statement":{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::` + logs + `/*"}}`)}))
+	testutil.MustGet(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &logs, Policy: aws.String(
+		`{"Statement":{"Effect":"Allow","Principal":{"Service":"logging.s3.amazonaws.com"},"Action":"s3:PutObject","Resource":"arn:aws:s3:::` + logs + `/*"}}`)}))(t)
 	day := aws.Int32(1)
 	past := aws.Time(time.Now().UTC().Truncate(24 * time.Hour))
 	rules := &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{
@@ -133,7 +133,7 @@ func TestLifecycleIsLogged(t *testing.T) {
 			Transitions: []types.Transition{{Date: past, StorageClass: class}}})
 	}
 	plain, versioned := newBucket(t, c), newBucket(t, c)
-	must[*s3.PutBucketVersioningOutput](t)(c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: &versioned, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}}))
+	testutil.MustGet(c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: &versioned, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}}))(t)
 	var want []string // bucket, operation, key, size, version
 	for _, b := range []string{plain, versioned} {
 		for class, kind := range kinds {
@@ -141,16 +141,16 @@ func TestLifecycleIsLogged(t *testing.T) {
 			want = append(want, fmt.Sprintf("%s S3.%s.OBJECT %s/1 140000 %s", b, kind, class, cmp.Or(version, "-")))
 		}
 		version := aws.ToString(put(t, c, b, "exp/ü 1", harness.Bytes(1, 7)).VersionId)
-		must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("exp/up")}))
+		testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("exp/up")}))(t)
 		want = append(want, b+" S3.EXPIRE.OBJECT exp/%C3%BC%201 7 "+cmp.Or(version, "-"), b+" S3.DELETE.UPLOAD exp/up - -")
-		must[*s3.PutBucketLoggingOutput](t)(c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: &b,
-			BucketLoggingStatus: &types.BucketLoggingStatus{LoggingEnabled: &types.LoggingEnabled{TargetBucket: &logs, TargetPrefix: aws.String("")}}}))
-		must[*s3.PutBucketLifecycleConfigurationOutput](t)(c.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: &b, LifecycleConfiguration: rules}))
+		testutil.MustGet(c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: &b,
+			BucketLoggingStatus: &types.BucketLoggingStatus{LoggingEnabled: &types.LoggingEnabled{TargetBucket: &logs, TargetPrefix: aws.String("")}}}))(t)
+		testutil.MustGet(c.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: &b, LifecycleConfiguration: rules}))(t)
 	}
 	// The object becomes noncurrent behind a delete marker, ends, and then the marker that hides nothing ends as well.
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(200 * time.Millisecond) {
-		l := must[*s3.ListObjectVersionsOutput](t)(c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &versioned}))
-		u := must[*s3.ListMultipartUploadsOutput](t)(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &versioned}))
+		l := testutil.MustGet(c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &versioned}))(t)
+		u := testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &versioned}))(t)
 		moved := 0
 		for _, v := range l.Versions {
 			if v.StorageClass != "STANDARD" {
@@ -164,7 +164,7 @@ func TestLifecycleIsLogged(t *testing.T) {
 			t.Fatalf("the rules did not end: %+v", l)
 		}
 	}
-	must[struct{}](t)(struct{}{}, s.RestartAll(ctx)) // a server that stops delivers its logs
+	testutil.MustGet(struct{}{}, s.RestartAll(ctx))(t) // a server that stops delivers its logs
 	line := regexp.MustCompile(`(?m)^[0-9a-f]{64} (\S+) \[\S+ \+0000\] - AmazonS3 [0-9A-F]{16} (S3\.\S+) (\S+) "-" - - - (\S+) - - "-" "-" (\S+) \S+ - - - - - - -$`)
 	var got []string
 	markers := map[string]string{}

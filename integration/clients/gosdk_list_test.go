@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // modelList is what a listing must give: entries and common prefixes in byte order.
@@ -76,7 +77,7 @@ func TestGoSDKListings(t *testing.T) {
 				}
 				pages := s3.NewListObjectsV2Paginator(c, in)
 				for n := 0; pages.HasMorePages(); n++ {
-					page := must[*s3.ListObjectsV2Output](t)(pages.NextPage(ctx))
+					page := testutil.MustGet(pages.NextPage(ctx))(t)
 					if k := int32(len(page.Contents) + len(page.CommonPrefixes)); k > size || k != aws.ToInt32(page.KeyCount) {
 						t.Fatalf("page of %d entries, KeyCount %d, asked for %d", k, aws.ToInt32(page.KeyCount), size)
 					}
@@ -98,7 +99,7 @@ func TestGoSDKListings(t *testing.T) {
 					if q.delimiter != "" {
 						in.Delimiter = &q.delimiter
 					}
-					page := must[*s3.ListObjectsOutput](t)(c.ListObjects(ctx, in))
+					page := testutil.MustGet(c.ListObjects(ctx, in))(t)
 					got = append(got, pageEntries(page.Contents, page.CommonPrefixes)...)
 					if !aws.ToBool(page.IsTruncated) {
 						break
@@ -127,7 +128,7 @@ func TestGoSDKListings(t *testing.T) {
 		for range 20 {
 			after := all[rng.IntN(len(all))] + []string{"", "!", "/", "~"}[rng.IntN(4)]
 			want := modelList(all, "", "", after)
-			out := must[*s3.ListObjectsV2Output](t)(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, StartAfter: &after}))
+			out := testutil.MustGet(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, StartAfter: &after}))(t)
 			if got := pageEntries(out.Contents, nil); !slices.Equal(got, want) {
 				t.Errorf("after %q: got %q, want %q", after, got, want)
 			}
@@ -135,13 +136,13 @@ func TestGoSDKListings(t *testing.T) {
 	})
 
 	t.Run("details", func(t *testing.T) {
-		out := must[*s3.ListObjectsV2Output](t)(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, MaxKeys: aws.Int32(1), FetchOwner: aws.Bool(true)}))
+		out := testutil.MustGet(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, MaxKeys: aws.Int32(1), FetchOwner: aws.Bool(true)}))(t)
 		o := out.Contents[0]
 		if aws.ToInt64(o.Size) != 1 || aws.ToString(o.ETag) != `"9dd4e461268c8034f5c8564e155c67a6"` || o.LastModified == nil ||
 			o.StorageClass != "STANDARD" || o.Owner == nil || aws.ToString(o.Owner.ID) == "" {
 			t.Errorf("entry = %+v owner %+v", o, o.Owner)
 		}
-		none := must[*s3.ListObjectsV2Output](t)(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, MaxKeys: aws.Int32(0)}))
+		none := testutil.MustGet(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, MaxKeys: aws.Int32(0)}))(t)
 		if len(none.Contents) != 0 || aws.ToBool(none.IsTruncated) {
 			t.Errorf("max-keys=0 gave %d keys, truncated %v", len(none.Contents), aws.ToBool(none.IsTruncated))
 		}
@@ -151,7 +152,7 @@ func TestGoSDKListings(t *testing.T) {
 		if err != nil { // an empty token is refused by Amazon
 			wantCode(t, err, "InvalidArgument", 400)
 		}
-		enc := must[*s3.ListObjectsV2Output](t)(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, Prefix: aws.String("e\n"), EncodingType: types.EncodingTypeUrl}))
+		enc := testutil.MustGet(c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &b, Prefix: aws.String("e\n"), EncodingType: types.EncodingTypeUrl}))(t)
 		if len(enc.Contents) != 1 || aws.ToString(enc.Contents[0].Key) != "e%0A1" {
 			t.Errorf("encoded listing = %q", pageEntries(enc.Contents, nil))
 		}

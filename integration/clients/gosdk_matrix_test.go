@@ -21,6 +21,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // operations are inputs that would be carried out for the owner of the bucket, one for each operation on buckets and objects that is
@@ -142,20 +143,20 @@ func TestOperationsRefused(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
 	const access, secret = "AKIAEVE0000000000001", "eve/secret+key0123456789abcdefABCDEF0000"
-	must[string](t)(s.CLI("admin", "user", "create", "eve", "--access-key", access, "--secret-key", secret))
+	testutil.MustGet(s.CLI("admin", "user", "create", "eve", "--access-key", access, "--secret-key", secret))(t)
 	stranger := goClient(t, s, func(o *s3.Options) { o.Credentials = credentials.NewStaticCredentialsProvider(access, secret, "") })
 	nobody := goClient(t, s, func(o *s3.Options) { o.Credentials = aws.AnonymousCredentials{} })
 	// Ward is of the owner's account, and nothing lets it do anything.
 	const wardAccess, wardSecret = "AKIAWARD000000000001", "ward/secret+key0123456789abcdefABCDEF000"
 	account := between(query(t, s, "sts", "Action=GetCallerIdentity&Version=2011-06-15").Body, "<Account>", "</Account>")
-	must[string](t)(s.CreateUser(account, "ward", wardAccess, wardSecret))
+	testutil.MustGet(s.CreateUser(account, "ward", wardAccess, wardSecret))(t)
 	ward := goClient(t, s, func(o *s3.Options) {
 		o.Credentials = credentials.NewStaticCredentialsProvider(wardAccess, wardSecret, "")
 	})
 
 	b := newBucket(t, c)
 	put(t, c, b, "k", []byte("as it was"))
-	up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("k")}))
+	up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("k")}))(t)
 	// The stranger's own bucket has a source to copy from, so that it is the destination that refuses.
 	theirs := newBucket(t, stranger)
 	put(t, stranger, theirs, "source", []byte("x"))
@@ -220,15 +221,15 @@ func TestOperationsWithoutObject(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
 	locked := bucketName(t)
-	must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &locked, ObjectLockEnabledForBucket: aws.Bool(true)}))
+	testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &locked, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
 	plain := newBucket(t, c)
-	must[*s3.PutBucketOwnershipControlsOutput](t)(c.PutBucketOwnershipControls(ctx, &s3.PutBucketOwnershipControlsInput{Bucket: &plain,
-		OwnershipControls: &types.OwnershipControls{Rules: []types.OwnershipControlsRule{{ObjectOwnership: "ObjectWriter"}}}}))
-	must[*s3.PutBucketOwnershipControlsOutput](t)(c.PutBucketOwnershipControls(ctx, &s3.PutBucketOwnershipControlsInput{Bucket: &locked,
-		OwnershipControls: &types.OwnershipControls{Rules: []types.OwnershipControlsRule{{ObjectOwnership: "ObjectWriter"}}}}))
+	testutil.MustGet(c.PutBucketOwnershipControls(ctx, &s3.PutBucketOwnershipControlsInput{Bucket: &plain,
+		OwnershipControls: &types.OwnershipControls{Rules: []types.OwnershipControlsRule{{ObjectOwnership: "ObjectWriter"}}}}))(t)
+	testutil.MustGet(c.PutBucketOwnershipControls(ctx, &s3.PutBucketOwnershipControlsInput{Bucket: &locked,
+		OwnershipControls: &types.OwnershipControls{Rules: []types.OwnershipControlsRule{{ObjectOwnership: "ObjectWriter"}}}}))(t)
 	put(t, c, locked, "k", []byte("x"))
 	put(t, c, locked, "gone", []byte("x"))
-	marker := *must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &locked, Key: aws.String("gone")})).VersionId
+	marker := *testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &locked, Key: aws.String("gone")}))(t).VersionId
 	absent := strings.Repeat("ab", 16) // of the form of a version id, and no version
 	upload := strings.Repeat("cd", 16)
 
@@ -282,7 +283,7 @@ func TestAnswersOfNothing(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
 	const access, secret = "AKIAEVE0000000000001", "eve/secret+key0123456789abcdefABCDEF0000"
-	must[string](t)(s.CLI("admin", "user", "create", "eve", "--access-key", access, "--secret-key", secret))
+	testutil.MustGet(s.CLI("admin", "user", "create", "eve", "--access-key", access, "--secret-key", secret))(t)
 	others := []*s3.Client{goClient(t, s, func(o *s3.Options) { o.Credentials = credentials.NewStaticCredentialsProvider(access, secret, "") }),
 		goClient(t, s, func(o *s3.Options) { o.Credentials = aws.AnonymousCredentials{} })}
 	b := newBucket(t, c)
@@ -349,7 +350,7 @@ func TestChecksumsEverywhere(t *testing.T) {
 	for _, versioned := range []bool{false, true} {
 		b := newBucket(t, c)
 		if versioned {
-			must[*s3.PutBucketVersioningOutput](t)(c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: &b, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}}))
+			testutil.MustGet(c.PutBucketVersioning(ctx, &s3.PutBucketVersioningInput{Bucket: &b, VersioningConfiguration: &types.VersioningConfiguration{Status: "Enabled"}}))(t)
 		}
 		for _, a := range algorithms {
 			for _, e := range []types.ServerSideEncryption{"", "AES256", "aws:kms"} {
@@ -357,7 +358,7 @@ func TestChecksumsEverywhere(t *testing.T) {
 				var sum string
 				check := func(how, key string, version *string) {
 					t.Helper()
-					out := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, VersionId: version, ChecksumMode: "ENABLED"}))
+					out := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, VersionId: version, ChecksumMode: "ENABLED"}))(t)
 					if got := readAll(t, out.Body); !bytes.Equal(got, data) {
 						t.Errorf("%s, %s: %d bytes read", where, how, len(got))
 					}
@@ -368,17 +369,17 @@ func TestChecksumsEverywhere(t *testing.T) {
 						t.Errorf("%s, %s: version %v", where, how, out.VersionId)
 					}
 				}
-				one := must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: bytes.NewReader(data), ChecksumAlgorithm: a, ServerSideEncryption: e}))
+				one := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: bytes.NewReader(data), ChecksumAlgorithm: a, ServerSideEncryption: e}))(t)
 				sum = sumOf(one, a)
 				check("put", "k", one.VersionId)
-				copied := must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/k"), ServerSideEncryption: e}))
+				copied := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/k"), ServerSideEncryption: e}))(t)
 				if got := sumOf(copied.CopyObjectResult, a); got != sum {
 					t.Errorf("%s: the copy's checksum is %q", where, got)
 				}
 				check("copied", "copy", copied.VersionId)
 
-				up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("parts"), ChecksumAlgorithm: a, ServerSideEncryption: e}))
-				part := must[*s3.UploadPartOutput](t)(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: aws.String("parts"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(data), ChecksumAlgorithm: a}))
+				up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("parts"), ChecksumAlgorithm: a, ServerSideEncryption: e}))(t)
+				part := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: aws.String("parts"), UploadId: up.UploadId, PartNumber: aws.Int32(1), Body: bytes.NewReader(data), ChecksumAlgorithm: a}))(t)
 				if got := sumOf(part, a); got != sum {
 					t.Errorf("%s: the part's checksum is %q", where, got)
 				}
@@ -390,8 +391,8 @@ func TestChecksumsEverywhere(t *testing.T) {
 				}
 				right := types.CompletedPart{PartNumber: aws.Int32(1), ETag: part.ETag}
 				reflect.ValueOf(&right).Elem().FieldByName("Checksum" + string(a)).Set(reflect.ValueOf(&sum))
-				done := must[*s3.CompleteMultipartUploadOutput](t)(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: aws.String("parts"), UploadId: up.UploadId,
-					MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{right}}}))
+				done := testutil.MustGet(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: aws.String("parts"), UploadId: up.UploadId,
+					MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{right}}}))(t)
 				sum = sumOf(done, a)
 				if composite := strings.HasSuffix(sum, "-1"); composite != (a != "CRC64NVME") {
 					t.Errorf("%s: the upload's checksum is %q, %s", where, sum, done.ChecksumType)

@@ -17,6 +17,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 const mib = 1 << 20
@@ -29,12 +30,12 @@ func TestGoSDKMultipart(t *testing.T) {
 
 	create := func(t *testing.T, key string) *string {
 		t.Helper()
-		return must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
-			Bucket: &b, Key: &key, ContentType: aws.String("video/odd"), Metadata: map[string]string{"m": "1"}, Tagging: aws.String("up=load")})).UploadId
+		return testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{
+			Bucket: &b, Key: &key, ContentType: aws.String("video/odd"), Metadata: map[string]string{"m": "1"}, Tagging: aws.String("up=load")}))(t).UploadId
 	}
 	upload := func(t *testing.T, key string, id *string, n int32, body []byte) types.CompletedPart {
 		t.Helper()
-		out := must[*s3.UploadPartOutput](t)(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: &n, Body: bytes.NewReader(body)}))
+		out := testutil.MustGet(c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: &n, Body: bytes.NewReader(body)}))(t)
 		// Without an algorithm at creation, ETags alone name the parts; TestGoSDKChecksums has the other cases.
 		return types.CompletedPart{PartNumber: &n, ETag: out.ETag}
 	}
@@ -54,7 +55,7 @@ func TestGoSDKMultipart(t *testing.T) {
 		c2 := upload(t, key, id, 2, p2)
 		c1 := upload(t, key, id, 1, p1)
 
-		list := must[*s3.ListPartsOutput](t)(c.ListParts(ctx, &s3.ListPartsInput{Bucket: &b, Key: &key, UploadId: id}))
+		list := testutil.MustGet(c.ListParts(ctx, &s3.ListPartsInput{Bucket: &b, Key: &key, UploadId: id}))(t)
 		var got []string
 		for _, p := range list.Parts {
 			got = append(got, fmt.Sprint(*p.PartNumber, ":", *p.Size))
@@ -65,7 +66,7 @@ func TestGoSDKMultipart(t *testing.T) {
 		var paged []int32
 		pages := s3.NewListPartsPaginator(c, &s3.ListPartsInput{Bucket: &b, Key: &key, UploadId: id, MaxParts: aws.Int32(2)})
 		for pages.HasMorePages() {
-			for _, p := range must[*s3.ListPartsOutput](t)(pages.NextPage(ctx)).Parts {
+			for _, p := range testutil.MustGet(pages.NextPage(ctx))(t).Parts {
 				paged = append(paged, *p.PartNumber)
 			}
 		}
@@ -73,7 +74,7 @@ func TestGoSDKMultipart(t *testing.T) {
 			t.Errorf("paged parts = %v", paged)
 		}
 
-		out := must[*s3.CompleteMultipartUploadOutput](t)(complete(key, id, c1, c2, c3))
+		out := testutil.MustGet(complete(key, id, c1, c2, c3))(t)
 		h := md5.New()
 		for _, p := range [][]byte{p1, p2, p3} {
 			sum := md5.Sum(p)
@@ -85,19 +86,19 @@ func TestGoSDKMultipart(t *testing.T) {
 		}
 		whole := slices.Concat(p1, p2, p3)
 		wantBytes(t, "object", get(t, c, b, key), whole)
-		head := must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))
+		head := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t)
 		if aws.ToString(head.ContentType) != "video/odd" || head.Metadata["m"] != "1" || aws.ToString(head.ETag) != etag {
 			t.Errorf("HeadObject: %q %v %s", aws.ToString(head.ContentType), head.Metadata, aws.ToString(head.ETag))
 		}
-		tags := must[*s3.GetObjectTaggingOutput](t)(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))
+		tags := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))(t)
 		if got := tagStrings(tags.TagSet); !slices.Equal(got, []string{"up=load"}) {
 			t.Errorf("tags = %v", got)
 		}
 
 		// Ranges over part borders, and single parts.
-		r := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=5242875-11534340")}))
+		r := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=5242875-11534340")}))(t)
 		wantBytes(t, "range over parts", readAll(t, r.Body), whole[5242875:11534341])
-		one := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, PartNumber: aws.Int32(2)}))
+		one := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, PartNumber: aws.Int32(2)}))(t)
 		wantBytes(t, "part 2", readAll(t, one.Body), p2)
 		if aws.ToInt32(one.PartsCount) != 3 {
 			t.Errorf("PartsCount = %d, want 3", aws.ToInt32(one.PartsCount))
@@ -107,8 +108,8 @@ func TestGoSDKMultipart(t *testing.T) {
 		_, err = c.ListParts(ctx, &s3.ListPartsInput{Bucket: &b, Key: &key, UploadId: id})
 		wantCode(t, err, "NoSuchUpload", 404)
 
-		attrs := must[*s3.GetObjectAttributesOutput](t)(c.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: &b, Key: &key,
-			ObjectAttributes: []types.ObjectAttributes{"ETag", "ObjectSize", "ObjectParts", "StorageClass", "Checksum"}}))
+		attrs := testutil.MustGet(c.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: &b, Key: &key,
+			ObjectAttributes: []types.ObjectAttributes{"ETag", "ObjectSize", "ObjectParts", "StorageClass", "Checksum"}}))(t)
 		if aws.ToInt64(attrs.ObjectSize) != int64(len(whole)) || aws.ToString(attrs.ETag) != strings.Trim(etag, `"`) ||
 			attrs.ObjectParts == nil || aws.ToInt32(attrs.ObjectParts.TotalPartsCount) != 3 {
 			t.Errorf("GetObjectAttributes = %d %s %+v", aws.ToInt64(attrs.ObjectSize), aws.ToString(attrs.ETag), attrs.ObjectParts)
@@ -120,7 +121,7 @@ func TestGoSDKMultipart(t *testing.T) {
 		put(t, c, b, key, []byte("old"))
 		id := create(t, key)
 		part := upload(t, key, id, 1, []byte("new"))
-		must[*s3.AbortMultipartUploadOutput](t)(c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: &key, UploadId: id}))
+		testutil.MustGet(c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: &key, UploadId: id}))(t)
 		_, err := complete(key, id, part)
 		wantCode(t, err, "NoSuchUpload", 404)
 		_, err = c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: aws.Int32(1), Body: strings.NewReader("x")})
@@ -151,7 +152,7 @@ func TestGoSDKMultipart(t *testing.T) {
 		upload(t, key, id, 10000, []byte("highest"))
 		absent(t, c, b, key)
 		// After all these refusals the upload is still good.
-		must[*s3.CompleteMultipartUploadOutput](t)(complete(key, id, small))
+		testutil.MustGet(complete(key, id, small))(t)
 		wantBytes(t, "object", get(t, c, b, key), []byte("small"))
 	})
 
@@ -163,8 +164,8 @@ func TestGoSDKMultipart(t *testing.T) {
 		from := b + "/" + src
 		var parts []types.CompletedPart
 		for i, r := range []string{"bytes=0-5242879", "bytes=5242880-12582911"} {
-			out := must[*s3.UploadPartCopyOutput](t)(c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: id,
-				PartNumber: aws.Int32(int32(i + 1)), CopySource: &from, CopySourceRange: &r}))
+			out := testutil.MustGet(c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: id,
+				PartNumber: aws.Int32(int32(i + 1)), CopySource: &from, CopySourceRange: &r}))(t)
 			parts = append(parts, types.CompletedPart{PartNumber: aws.Int32(int32(i + 1)), ETag: out.CopyPartResult.ETag})
 		}
 		_, err := c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: id, PartNumber: aws.Int32(3),
@@ -174,9 +175,9 @@ func TestGoSDKMultipart(t *testing.T) {
 		} else if code := fmt.Sprint(err); !strings.Contains(code, "InvalidArgument") && !strings.Contains(code, "InvalidRange") {
 			t.Errorf("UploadPartCopy past the end: %v", err)
 		}
-		must[*s3.CompleteMultipartUploadOutput](t)(complete(key, id, parts...))
+		testutil.MustGet(complete(key, id, parts...))(t)
 		wantBytes(t, "object", get(t, c, b, key), body)
-		must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &src}))
+		testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &src}))(t)
 		wantBytes(t, "copy after its source is gone", get(t, c, b, key), body)
 	})
 
@@ -185,17 +186,17 @@ func TestGoSDKMultipart(t *testing.T) {
 		var want []string
 		for i := range 7 {
 			key := fmt.Sprintf("dir%d/key%d", i%2, i)
-			id := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key})).UploadId
+			id := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))(t).UploadId
 			want = append(want, key+" "+*id)
 		}
-		twice := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("dir0/key0")})).UploadId
+		twice := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("dir0/key0")}))(t).UploadId
 		want = append(want, "dir0/key0 "+*twice)
 		slices.Sort(want)
 		for _, size := range []int32{1, 2, 3, 1000} {
 			var got []string
 			pages := s3.NewListMultipartUploadsPaginator(c, &s3.ListMultipartUploadsInput{Bucket: &b, MaxUploads: &size})
 			for n := 0; pages.HasMorePages() && n < 20; n++ {
-				for _, u := range must[*s3.ListMultipartUploadsOutput](t)(pages.NextPage(ctx)).Uploads {
+				for _, u := range testutil.MustGet(pages.NextPage(ctx))(t).Uploads {
 					got = append(got, *u.Key+" "+*u.UploadId)
 				}
 			}
@@ -204,19 +205,19 @@ func TestGoSDKMultipart(t *testing.T) {
 				t.Errorf("pages of %d: uploads\n%q, want\n%q", size, got, want)
 			}
 		}
-		byPrefix := must[*s3.ListMultipartUploadsOutput](t)(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b, Prefix: aws.String("dir1/k")}))
+		byPrefix := testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b, Prefix: aws.String("dir1/k")}))(t)
 		if len(byPrefix.Uploads) != 3 {
 			t.Errorf("by prefix: %d uploads, want 3", len(byPrefix.Uploads))
 		}
-		dirs := must[*s3.ListMultipartUploadsOutput](t)(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b, Delimiter: aws.String("/")}))
+		dirs := testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b, Delimiter: aws.String("/")}))(t)
 		if len(dirs.Uploads) != 0 || len(dirs.CommonPrefixes) != 2 {
 			t.Errorf("with delimiter: %d uploads, %d prefixes", len(dirs.Uploads), len(dirs.CommonPrefixes))
 		}
 		// A bucket with uploads under way can be deleted as in S3; what is left of them must not come back.
-		for _, u := range must[*s3.ListMultipartUploadsOutput](t)(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b})).Uploads {
-			must[*s3.AbortMultipartUploadOutput](t)(c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: u.Key, UploadId: u.UploadId}))
+		for _, u := range testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b}))(t).Uploads {
+			testutil.MustGet(c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: u.Key, UploadId: u.UploadId}))(t)
 		}
-		must[*s3.DeleteBucketOutput](t)(c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: &b}))
+		testutil.MustGet(c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: &b}))(t)
 	})
 }
 
@@ -233,7 +234,7 @@ func TestGoSDKManagers(t *testing.T) {
 				key := fmt.Sprint("manager/", n)
 				// A plain reader: the manager cannot seek, as when a program streams.
 				//lint:ignore SA1019 most programs still upload by the older manager
-				must[*manager.UploadOutput](t)(manager.NewUploader(c).Upload(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: io.MultiReader(bytes.NewReader(body))}))
+				testutil.MustGet(manager.NewUploader(c).Upload(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: io.MultiReader(bytes.NewReader(body))}))(t)
 				buf := manager.NewWriteAtBuffer(make([]byte, 0, n))
 				//lint:ignore SA1019 and download by it
 				if _, err := manager.NewDownloader(c).Download(ctx, buf, &s3.GetObjectInput{Bucket: &b, Key: &key}); err != nil && n > 0 {
@@ -244,9 +245,9 @@ func TestGoSDKManagers(t *testing.T) {
 			t.Run(fmt.Sprint("transfermanager ", n), func(t *testing.T) {
 				key := fmt.Sprint("transfermanager/", n)
 				tm := transfermanager.New(c, func(o *transfermanager.Options) { o.PartSizeBytes = 5 * mib; o.MultipartUploadThreshold = 5 * mib })
-				must[*transfermanager.UploadObjectOutput](t)(tm.UploadObject(ctx, &transfermanager.UploadObjectInput{Bucket: &b, Key: &key, Body: io.MultiReader(bytes.NewReader(body))}))
+				testutil.MustGet(tm.UploadObject(ctx, &transfermanager.UploadObjectInput{Bucket: &b, Key: &key, Body: io.MultiReader(bytes.NewReader(body))}))(t)
 				wantBytes(t, key, get(t, c, b, key), body)
-				out := must[*transfermanager.GetObjectOutput](t)(tm.GetObject(ctx, &transfermanager.GetObjectInput{Bucket: &b, Key: &key}))
+				out := testutil.MustGet(tm.GetObject(ctx, &transfermanager.GetObjectInput{Bucket: &b, Key: &key}))(t)
 				got, err := io.ReadAll(out.Body)
 				if err != nil {
 					t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // sizes straddle what servers treat differently: nothing, one byte, inline limits, checksum blocks, buffers.
@@ -48,7 +49,7 @@ func TestGoSDKObjects(t *testing.T) {
 					t.Errorf("%d bytes: ETag %s, want %s", n, got, etag)
 				}
 				wantBytes(t, key, get(t, c, b, key), body)
-				head := must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))
+				head := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t)
 				if aws.ToInt64(head.ContentLength) != int64(n) || aws.ToString(head.ETag) != etag {
 					t.Errorf("HeadObject %s: length %d, ETag %s", key, aws.ToInt64(head.ContentLength), aws.ToString(head.ETag))
 				}
@@ -72,7 +73,7 @@ func TestGoSDKObjects(t *testing.T) {
 				t.Errorf("listing differs:\n got %q\nwant %q", got, want)
 			}
 			for _, key := range oddKeys {
-				must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))
+				testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))(t)
 				absent(t, c, b, key)
 			}
 			if left := keys(t, c, b, ""); len(left) > 0 {
@@ -87,13 +88,13 @@ func TestGoSDKObjects(t *testing.T) {
 			key := "meta"
 			meta := map[string]string{"simple": "value", "mixed-case": "Va Lue", "mtime": "1700000000.123"}
 			expires := time.Date(2031, 2, 3, 4, 5, 6, 0, time.UTC)
-			must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{
+			testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{
 				Bucket: &b, Key: &key, Body: strings.NewReader("hello"),
 				ContentType: aws.String("text/x-odd; charset=utf-8"), CacheControl: aws.String("max-age=60, public"),
 				ContentDisposition: aws.String(`attachment; filename="x y.txt"`), ContentEncoding: aws.String("gzip"),
 				ContentLanguage: aws.String("de, en"), Expires: &expires, Metadata: meta,
 				StorageClass: types.StorageClassStandard, Tagging: aws.String("a=1&b=two%20words"),
-			}))
+			}))(t)
 			check := func(what string, h *s3.HeadObjectOutput) {
 				t.Helper()
 				for _, f := range []struct{ name, got, want string }{
@@ -112,8 +113,8 @@ func TestGoSDKObjects(t *testing.T) {
 					t.Errorf("%s: metadata %v, want %v", what, h.Metadata, meta)
 				}
 			}
-			check("HeadObject", must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key})))
-			g := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key}))
+			check("HeadObject", testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t))
+			g := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key}))(t)
 			readAll(t, g.Body)
 			if aws.ToInt32(g.TagCount) != 2 {
 				t.Errorf("TagCount = %d, want 2", aws.ToInt32(g.TagCount))
@@ -121,10 +122,10 @@ func TestGoSDKObjects(t *testing.T) {
 			if !maps.Equal(g.Metadata, meta) {
 				t.Errorf("GetObject metadata %v", g.Metadata)
 			}
-			over := must[*s3.GetObjectOutput](t)(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key,
+			over := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key,
 				ResponseContentType: aws.String("a/b"), ResponseCacheControl: aws.String("no-store"),
 				ResponseContentDisposition: aws.String("inline"), ResponseContentLanguage: aws.String("fr"),
-				ResponseContentEncoding: aws.String("br"), ResponseExpires: &expires}))
+				ResponseContentEncoding: aws.String("br"), ResponseExpires: &expires}))(t)
 			readAll(t, over.Body)
 			if aws.ToString(over.ContentType) != "a/b" || aws.ToString(over.CacheControl) != "no-store" ||
 				aws.ToString(over.ContentDisposition) != "inline" || aws.ToString(over.ContentLanguage) != "fr" ||
@@ -136,7 +137,7 @@ func TestGoSDKObjects(t *testing.T) {
 			_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("bigmeta"), Metadata: big})
 			wantCode(t, err, "MetadataTooLarge", 400)
 			absent(t, c, b, "bigmeta")
-			if plain := must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("size/1")})); !strings.Contains(aws.ToString(plain.ContentType), "octet-stream") {
+			if plain := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("size/1")}))(t); !strings.Contains(aws.ToString(plain.ContentType), "octet-stream") {
 				t.Errorf("default Content-Type = %q", aws.ToString(plain.ContentType))
 			}
 		})
@@ -177,7 +178,7 @@ func TestGoSDKObjects(t *testing.T) {
 		t.Run("delete", func(t *testing.T) {
 			put(t, c, b, "gone", []byte("x"))
 			for range 2 { // deleting what is not there succeeds
-				must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("gone")}))
+				testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("gone")}))(t)
 			}
 			if err := s3.NewObjectNotExistsWaiter(c).Wait(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("gone")}, 10*time.Second); err != nil {
 				t.Error(err)
@@ -193,7 +194,7 @@ func TestGoSDKObjects(t *testing.T) {
 				}
 				ids = append(ids, types.ObjectIdentifier{Key: &key})
 			}
-			out := must[*s3.DeleteObjectsOutput](t)(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: ids}}))
+			out := testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: ids}}))(t)
 			if len(out.Deleted) != 1000 || len(out.Errors) != 0 {
 				t.Errorf("DeleteObjects: %d deleted, %d errors", len(out.Deleted), len(out.Errors))
 			}
@@ -201,8 +202,8 @@ func TestGoSDKObjects(t *testing.T) {
 				t.Errorf("left: %q", left)
 			}
 			put(t, c, b, "quiet", []byte("x"))
-			out = must[*s3.DeleteObjectsOutput](t)(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b,
-				Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("quiet")}}, Quiet: aws.Bool(true)}}))
+			out = testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b,
+				Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("quiet")}}, Quiet: aws.Bool(true)}}))(t)
 			if len(out.Deleted) != 0 {
 				t.Errorf("quiet DeleteObjects named %d keys", len(out.Deleted))
 			}
@@ -216,29 +217,29 @@ func TestGoSDKObjects(t *testing.T) {
 			for _, n := range []int{5, 300_000} {
 				src := fmt.Sprintf("copy src/%d+é", n)
 				body := harness.Bytes(5, n)
-				must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &src, Body: bytes.NewReader(body),
-					ContentType: aws.String("text/plain"), Metadata: map[string]string{"k": "v"}, Tagging: aws.String("t=1")}))
+				testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &src, Body: bytes.NewReader(body),
+					ContentType: aws.String("text/plain"), Metadata: map[string]string{"k": "v"}, Tagging: aws.String("t=1")}))(t)
 				from := b + "/" + copyEscape(src)
 				dst := "copied"
-				out := must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &other, Key: &dst, CopySource: &from}))
+				out := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &other, Key: &dst, CopySource: &from}))(t)
 				if aws.ToString(out.CopyObjectResult.ETag) == "" || out.CopyObjectResult.LastModified == nil {
 					t.Errorf("CopyObjectResult = %+v", out.CopyObjectResult)
 				}
 				wantBytes(t, "copy", get(t, c, other, dst), body)
-				head := must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &other, Key: &dst}))
+				head := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &other, Key: &dst}))(t)
 				if aws.ToString(head.ContentType) != "text/plain" || head.Metadata["k"] != "v" {
 					t.Errorf("copy lost its headers: %q %v", aws.ToString(head.ContentType), head.Metadata)
 				}
-				tags := must[*s3.GetObjectTaggingOutput](t)(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &other, Key: &dst}))
+				tags := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &other, Key: &dst}))(t)
 				if len(tags.TagSet) != 1 {
 					t.Errorf("copy has tags %v", tagStrings(tags.TagSet))
 				}
 				// Onto itself: refused without a change, a way to change metadata with REPLACE.
 				_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &src, CopySource: &from})
 				wantCode(t, err, "InvalidRequest", 400)
-				must[*s3.CopyObjectOutput](t)(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &src, CopySource: &from,
-					MetadataDirective: types.MetadataDirectiveReplace, Metadata: map[string]string{"new": "1"}, ContentType: aws.String("a/c")}))
-				head = must[*s3.HeadObjectOutput](t)(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &src}))
+				testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &src, CopySource: &from,
+					MetadataDirective: types.MetadataDirectiveReplace, Metadata: map[string]string{"new": "1"}, ContentType: aws.String("a/c")}))(t)
+				head = testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &src}))(t)
 				if aws.ToString(head.ContentType) != "a/c" || !maps.Equal(head.Metadata, map[string]string{"new": "1"}) {
 					t.Errorf("REPLACE: %q %v", aws.ToString(head.ContentType), head.Metadata)
 				}
@@ -251,19 +252,19 @@ func TestGoSDKObjects(t *testing.T) {
 		t.Run("tagging", func(t *testing.T) {
 			key := "tagged"
 			put(t, c, b, key, []byte("x"))
-			none := must[*s3.GetObjectTaggingOutput](t)(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))
+			none := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))(t)
 			if len(none.TagSet) != 0 {
 				t.Errorf("tags = %v, want none", tagStrings(none.TagSet))
 			}
 			set := []types.Tag{{Key: aws.String("a+b"), Value: aws.String("c d/é")}, {Key: aws.String("k2"), Value: aws.String("")}}
-			must[*s3.PutObjectTaggingOutput](t)(c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: &b, Key: &key, Tagging: &types.Tagging{TagSet: set}}))
-			got := must[*s3.GetObjectTaggingOutput](t)(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))
+			testutil.MustGet(c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: &b, Key: &key, Tagging: &types.Tagging{TagSet: set}}))(t)
+			got := testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))(t)
 			if !sameTags(got.TagSet, set) {
 				t.Errorf("tags = %v", tagStrings(got.TagSet))
 			}
 			wantBytes(t, "body after tagging", get(t, c, b, key), []byte("x"))
-			must[*s3.DeleteObjectTaggingOutput](t)(c.DeleteObjectTagging(ctx, &s3.DeleteObjectTaggingInput{Bucket: &b, Key: &key}))
-			got = must[*s3.GetObjectTaggingOutput](t)(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))
+			testutil.MustGet(c.DeleteObjectTagging(ctx, &s3.DeleteObjectTaggingInput{Bucket: &b, Key: &key}))(t)
+			got = testutil.MustGet(c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &b, Key: &key}))(t)
 			if len(got.TagSet) != 0 {
 				t.Errorf("tags after delete = %v", tagStrings(got.TagSet))
 			}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
-	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // fetch sends a presigned request and returns status, body and headers.
@@ -57,13 +57,13 @@ func TestGoSDKPresign(t *testing.T) {
 		key := "pre signed/é+key&x=1"
 		body := harness.Bytes(3, 100_000)
 
-		req := must[*v4.PresignedHTTPRequest](t)(p.PresignPutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, ContentType: aws.String("text/x")}))
+		req := testutil.MustGet(p.PresignPutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, ContentType: aws.String("text/x")}))(t)
 		if status, out, _ := fetch(t, hc, req.Method, req.URL, req.SignedHeader, body); status != 200 {
 			t.Fatalf("presigned PUT: %d %s", status, out)
 		}
 		wantBytes(t, "after presigned PUT", get(t, c, b, key), body)
 
-		req = must[*v4.PresignedHTTPRequest](t)(p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, ResponseContentType: aws.String("x/y")}, s3.WithPresignExpires(time.Minute)))
+		req = testutil.MustGet(p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, ResponseContentType: aws.String("x/y")}, s3.WithPresignExpires(time.Minute)))(t)
 		status, out, header := fetch(t, hc, req.Method, req.URL, req.SignedHeader, nil)
 		if status != 200 || header.Get("Content-Type") != "x/y" {
 			t.Fatalf("presigned GET: %d %q %.300s", status, header.Get("Content-Type"), out)
@@ -71,7 +71,7 @@ func TestGoSDKPresign(t *testing.T) {
 		wantBytes(t, "presigned GET", out, body)
 		getURL := req.URL
 
-		req = must[*v4.PresignedHTTPRequest](t)(p.PresignHeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))
+		req = testutil.MustGet(p.PresignHeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t)
 		if status, _, header := fetch(t, hc, req.Method, req.URL, req.SignedHeader, nil); status != 200 || header.Get("Content-Length") != "100000" {
 			t.Errorf("presigned HEAD: %d length %s", status, header.Get("Content-Length"))
 		}
@@ -101,12 +101,12 @@ func TestGoSDKPresign(t *testing.T) {
 		status, out, _ = fetch(t, hc, "GET", s.Endpoint+"/"+b+"/x", nil, nil)
 		wantErrorBody(t, status, out, 403, "AccessDenied")
 
-		req = must[*v4.PresignedHTTPRequest](t)(p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key}, s3.WithPresignExpires(time.Second)))
+		req = testutil.MustGet(p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key}, s3.WithPresignExpires(time.Second)))(t)
 		time.Sleep(2100 * time.Millisecond)
 		status, out, _ = fetch(t, hc, "GET", req.URL, nil, nil)
 		wantErrorBody(t, status, out, 403, "AccessDenied")
 
-		req = must[*v4.PresignedHTTPRequest](t)(p.PresignDeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))
+		req = testutil.MustGet(p.PresignDeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))(t)
 		if status, out, _ := fetch(t, hc, req.Method, req.URL, req.SignedHeader, nil); status != 204 {
 			t.Errorf("presigned DELETE: %d %s", status, out)
 		}

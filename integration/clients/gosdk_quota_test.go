@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func TestGoSDKQuota(t *testing.T) {
@@ -20,7 +21,7 @@ func TestGoSDKQuota(t *testing.T) {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(harness.Bytes(1, size))})
 		return err
 	}
-	must[string](t)(s.CLI("admin", "quota", "set", "--bucket", b, "--bytes", "100KiB"))
+	testutil.MustGet(s.CLI("admin", "quota", "set", "--bucket", b, "--bytes", "100KiB"))(t)
 	if err := put("a", 90_000); err != nil {
 		t.Fatal(err)
 	}
@@ -28,16 +29,16 @@ func TestGoSDKQuota(t *testing.T) {
 	absent(t, c, b, "b")
 	_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("b"), CopySource: aws.String(b + "/a")})
 	wantCode(t, err, "QuotaExceeded", 403)
-	up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("m")}))
+	up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("m")}))(t)
 	_, err = c.UploadPart(ctx, &s3.UploadPartInput{Bucket: &b, Key: aws.String("m"), UploadId: up.UploadId, PartNumber: aws.Int32(1),
 		Body: bytes.NewReader(harness.Bytes(1, 20_000))})
 	wantCode(t, err, "QuotaExceeded", 403)
 
 	var q struct{ MaxBytes, UsedBytes, UsedObjects int64 }
-	if err := json.Unmarshal([]byte(must[string](t)(s.CLI("admin", "quota", "get", "--bucket", b))), &q); err != nil || q.MaxBytes != 100<<10 || q.UsedBytes != 90_000 {
+	if err := json.Unmarshal([]byte(testutil.MustGet(s.CLI("admin", "quota", "get", "--bucket", b))(t)), &q); err != nil || q.MaxBytes != 100<<10 || q.UsedBytes != 90_000 {
 		t.Errorf("quota = %+v, %v", q, err)
 	}
-	must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("a")}))
+	testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("a")}))(t)
 	if err := put("b", 100<<10); err != nil {
 		t.Error(err)
 	}
@@ -46,7 +47,7 @@ func TestGoSDKQuota(t *testing.T) {
 			t.Errorf("quota %v: %s", bad, out)
 		}
 	}
-	must[string](t)(s.CLI("admin", "quota", "set", "--bucket", b))
+	testutil.MustGet(s.CLI("admin", "quota", "set", "--bucket", b))(t)
 	if err := put("c", 1); err != nil {
 		t.Error(err)
 	}

@@ -182,16 +182,6 @@ func keys(t testing.TB, c *s3.Client, bucket, prefix string) []string {
 	return list
 }
 
-func must[T any](t testing.TB) func(T, error) T {
-	return func(v T, err error) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
-
 // dialLocal sends every connection of tr to host, whatever the name: the way of a wildcard DNS entry.
 func dialLocal(tr *http.Transport, host string) {
 	tr.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {

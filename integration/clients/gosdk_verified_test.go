@@ -16,6 +16,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // sumSizes are the bytes of each checksum that the SDK makes.
@@ -41,9 +42,9 @@ func TestDocumentsAreVerified(t *testing.T) {
 	asked := 0
 	for algorithm, size := range sumSizes {
 		b := bucketName(t)
-		must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))
+		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
 		put(t, c, b, "k", []byte("as it was"))
-		up := must[*s3.CreateMultipartUploadOutput](t)(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("k"), ChecksumAlgorithm: algorithm}))
+		up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("k"), ChecksumAlgorithm: algorithm}))(t)
 		wrongSum := changing(t, s, "x-amz-checksum-"+strings.ToLower(string(algorithm)), base64.StdEncoding.EncodeToString(bytes.Repeat([]byte{0xA5}, size)))
 		wrongMD5 := changing(t, s, "Content-MD5", base64.StdEncoding.EncodeToString(make([]byte, 16)))
 		ops := append(operations(b+"/k", *up.UploadId), &s3.DeleteObjectsInput{Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("k")}}}})

@@ -16,6 +16,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestKopiaLocks keeps backups that nobody can delete before their time: kopia writes every blob under a retention, its
@@ -25,7 +26,7 @@ func TestKopiaLocks(t *testing.T) {
 		path := harness.Tool(t, "kopia")
 		c, ctx := goClient(t, s), t.Context()
 		b := bucketName(t)
-		must[*s3.CreateBucketOutput](t)(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))
+		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)}))(t)
 		dir := t.TempDir()
 		env := []string{"KOPIA_PASSWORD=correct horse", "KOPIA_CONFIG_PATH=" + filepath.Join(dir, "config"), "KOPIA_CACHE_DIRECTORY=" + filepath.Join(dir, "cache"),
 			"KOPIA_LOG_DIR=" + filepath.Join(dir, "logs"), "KOPIA_CHECK_FOR_UPDATES=false"}
@@ -90,7 +91,7 @@ func TestKopiaLocks(t *testing.T) {
 			if strings.HasPrefix(key, "repo/p") {
 				put(t, c, b, key, []byte("encrypted; pay here"))
 			} else {
-				must[*s3.DeleteObjectOutput](t)(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))
+				testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: &key}))(t)
 			}
 		}
 		if _, _, err := harness.Try(t, harness.Command{Path: path, Args: append([]string{"repository", "connect", "s3"}, bucket...), Env: env}); err == nil {
@@ -124,7 +125,7 @@ func locks(t *testing.T, c *s3.Client, b string) map[string]lock {
 	t.Helper()
 	found := map[string]lock{}
 	for _, key := range keys(t, c, b, "") {
-		head := must[*s3.HeadObjectOutput](t)(c.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: &b, Key: &key}))
+		head := testutil.MustGet(c.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t)
 		if head.ObjectLockMode != "" && head.ObjectLockMode != types.ObjectLockModeCompliance {
 			t.Errorf("%s: %s", key, head.ObjectLockMode)
 		}

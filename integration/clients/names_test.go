@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -176,8 +177,8 @@ func TestRootAccountActs(t *testing.T) {
 		t.Errorf("DescribeVpcs: %s", a.Body)
 	}
 	bucket := newBucket(t, c)
-	out := must[*s3.PutObjectOutput](t)(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("sealed"), Body: strings.NewReader("x"),
-		ServerSideEncryption: "aws:kms"}))
+	out := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("sealed"), Body: strings.NewReader("x"),
+		ServerSideEncryption: "aws:kms"}))(t)
 	if arn := aws.ToString(out.SSEKMSKeyId); !strings.HasPrefix(arn, "arn:aws:kms:us-east-1:"+account+":key/") {
 		t.Errorf("the default key is %s", arn)
 	}
@@ -192,7 +193,7 @@ func TestRootAccountActs(t *testing.T) {
 		t.Error("the bucket is another account's, too")
 	}
 	policy := `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::` + account + `:root"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::` + bucket + `/*"}}`
-	must[*s3.PutBucketPolicyOutput](t)(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &bucket, Policy: &policy}))
+	testutil.MustGet(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &bucket, Policy: &policy}))(t)
 	_, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("sealed")})
 	wantCode(t, err, "AccessDenied", 403)
 }

@@ -106,7 +106,7 @@ func TestRcloneInfo(t *testing.T) {
 		MaxFileLength                                                             int
 		ControlCharacters                                                         map[string]struct{ WriteError, GetError, InList map[string]string }
 	}
-	if err := json.Unmarshal(must[[]byte](t)(os.ReadFile(report)), &found); err != nil {
+	if err := json.Unmarshal(testutil.MustGet(os.ReadFile(report))(t), &found); err != nil {
 		t.Fatal(err)
 	}
 	// 31 bytes of a key are the folder that rclone works in.

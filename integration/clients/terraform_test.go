@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestTerraform applies a configuration with each resource of S3 that Terraform's provider of AWS has for general purpose
@@ -21,7 +22,7 @@ func TestTerraform(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) // takes the test event
 	t.Cleanup(hook.Close)
-	must[string](t)(s.CLI("admin", "target", "put", "hook", "--kind", "webhook", "--url", hook.URL))
+	testutil.MustGet(s.CLI("admin", "target", "put", "hook", "--kind", "webhook", "--url", hook.URL))(t)
 	tf := harness.NewTerraform(t, s, "testdata/terraform/buckets.tf")
 	tf.Vars["queue"] = "arn:aws:sqs:" + s.Region + "::hook"
 	tf.Vars["held_until"] = time.Now().Add(48 * time.Hour).UTC().Truncate(time.Second).Format(time.RFC3339)
@@ -43,7 +44,7 @@ func TestTerraform(t *testing.T) {
 	tf.Import("0 added, 7 changed, 0 destroyed", "aws_s3_object_copy")
 
 	tf.Destroy()
-	left := must[*s3.ListBucketsOutput](t)(goClient(t, s).ListBuckets(t.Context(), &s3.ListBucketsInput{}))
+	left := testutil.MustGet(goClient(t, s).ListBuckets(t.Context(), &s3.ListBucketsInput{}))(t)
 	var names []string
 	for _, b := range left.Buckets {
 		names = append(names, *b.Name)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -42,31 +43,31 @@ func TestComputeOnlyMember(t *testing.T) {
 	_, err = m.CLI("cluster", "remove", "nobody")
 	refused(t, err, `there is no node "nobody"`)
 
-	must(t, a.Stop(t.Context()))
+	testutil.Must(t, a.Stop(t.Context()))
 	refused(t, a.serve("--compute-only"), "has a replica of the store")
-	must(t, a.serve("--cluster-address", a.ip+":9102"))
+	testutil.Must(t, a.serve("--cluster-address", a.ip+":9102"))
 	m.check(14)
 
 	b := m.add() // by its token
 	c, d := b.add(), b.add()
 	m.settle()
 	m.cli("cluster", "drain", a.name)
-	eventually(t, "remove", func() error { _, err := m.CLI("cluster", "remove", a.name); return err })
+	testutil.EventuallySucceeds(t, "remove", func() error { _, err := m.CLI("cluster", "remove", a.name); return err })
 	a.Kill()
 	m.Kill()
 	_, err = m.CLI("cluster", "recover", "--accept-loss")
 	refused(t, err, "has no records")
 	_, err = b.ClusterWhen(patience, func(s harness.Cluster) bool { return s.Tolerates == 1 && s.PendingCopies == 0 && s.PendingVotes == 0 })
-	must(t, err) // although it is away
+	testutil.Must(t, err) // although it is away
 	b.Kill()
-	must(t, m.Start())
+	testutil.Must(t, m.Start())
 	m.check(14)
 	m.fill(14, 21)
 	c.check(21)
 
 	m.cli("cluster", "drain", m.name)
 	d.cli("cluster", "remove", m.name)
-	eventually(t, "it is refused", func() error {
+	testutil.EventuallySucceeds(t, "it is refused", func() error {
 		if reply, err := m.target().Do(&wire.Request{Method: "GET", Path: "/data/1"}); err != nil || reply.Status != 503 {
 			return fmt.Errorf("%v, %v", reply, err)
 		}

@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -66,9 +67,9 @@ func unsigned(request func(int) wire.Request) func(int) wire.Request {
 func usage(b *testing.B, members []*member) (sum harness.Usage) {
 	for _, m := range members {
 		u, err := m.Usage()
-		must(b, err)
+		testutil.Must(b, err)
 		var cpu unix.Timespec // u.CPU has steps of 10 ms; this is the clock of clock_getcpuclockid(3)
-		must(b, unix.ClockGettime(int32(^m.PID()<<3|2), &cpu))
+		testutil.Must(b, unix.ClockGettime(int32(^m.PID()<<3|2), &cpu))
 		sum.CPU, sum.RSS = sum.CPU+time.Duration(cpu.Nano()), sum.RSS+u.RSS
 	}
 	return sum
@@ -208,7 +209,7 @@ func BenchmarkJoin(b *testing.B) {
 	copied := func() (sum float64) {
 		for _, m := range old {
 			n, _, err := m.SumMetric("aureole_repair_replicated_blobs_total")
-			must(b, err)
+			testutil.Must(b, err)
 			sum += n
 		}
 		return sum
@@ -223,7 +224,7 @@ func BenchmarkJoin(b *testing.B) {
 				b.Error("interrupted; the figures are of a part of the join")
 			}
 			c, err := x.ClusterWhen(0, func(harness.Cluster) bool { return true })
-			if must(b, err); c.Settled() {
+			if testutil.Must(b, err); c.Settled() {
 				return
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -26,38 +27,38 @@ func TestEveryDiskOfOneMachineIsLost(t *testing.T) {
 				t.Fatalf("PUT while disk %d is lost: %v, %v", device, r, err)
 			}
 		}
-		must(t, <-gone)
+		testutil.Must(t, <-gone)
 		m.check(n)
 		m.Kill()
-		must(t, m.Start()) // with the same command
+		testutil.Must(t, m.Start()) // with the same command
 		m.check(n)
 		m.Kill()
 		m.SetData(m.Data[1], m.Data[2], t.TempDir())
-		must(t, m.Start())
+		testutil.Must(t, m.Start())
 		m.cli("ring", "fail", fmt.Sprint(device))
 		m.cli("ring", "remove", fmt.Sprint(device))
 		_, err := m.RingWhen(patience, func(r harness.Ring) bool { return r.PendingMoves == 0 && r.PendingCopies == 0 })
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	t.Setenv("AUREOLE_BACKUP_PASSPHRASE", "correct horse battery")
 	m.cli("backup", t.TempDir()+"/backup")
-	must(t, m.Stop(t.Context()))
+	testutil.Must(t, m.Stop(t.Context()))
 	m.cli("backup", t.TempDir()+"/stopped")
 	for _, copies := range []string{"1", "3"} {
 		t.Setenv("AUREOLE_STORE_COPIES", copies)
-		must(t, m.Start())
+		testutil.Must(t, m.Start())
 		m.check(n)
 		m.Kill()
 	}
-	must(t, os.RemoveAll(m.Data[0]))
-	must(t, m.Start())
+	testutil.Must(t, os.RemoveAll(m.Data[0]))
+	testutil.Must(t, m.Start())
 	m.check(n)
 }
 
 func TestMachineWithThreeDisksGrows(t *testing.T) {
 	a := machine(t)
 	a.opts.Devices = 3
-	must(t, a.serve())
+	testutil.Must(t, a.serve())
 	a.fill(0, 14)
 	if out := a.cli("cluster", "plan", "join"); !strings.Contains(out, "4096 replicas of partitions move") || !strings.Contains(out, "2 voters") {
 		t.Errorf("the plan of the first join: %s", out)
@@ -67,7 +68,7 @@ func TestMachineWithThreeDisksGrows(t *testing.T) {
 	a.Kill()
 	b.fill(14, 21)
 	c.check(21)
-	must(t, a.Start())
+	testutil.Must(t, a.Start())
 	a.check(21)
 	if _, err := os.Stat(a.Data[1] + "/store"); err == nil {
 		t.Error("a member keeps a second copy of the store")

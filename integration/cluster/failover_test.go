@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var kills = flag.Int("faults.kills", 1, "members that TestFailover kills")
@@ -23,7 +24,7 @@ func TestFailover(t *testing.T) {
 	var reads, writes []time.Duration
 	for range *kills {
 		_, err := b.ClusterWhen(patience, func(s harness.Cluster) bool { return s.Members[0].Coordinator })
-		must(t, err)
+		testutil.Must(t, err)
 		time.Sleep(200*time.Millisecond + rand.N(200*time.Millisecond))
 		a.Kill()
 		killed := time.Now()
@@ -32,7 +33,7 @@ func TestFailover(t *testing.T) {
 		c.fill(2, 3)
 		writes = append(writes, time.Since(killed))
 		reading.Wait()
-		must(t, a.Start())
+		testutil.Must(t, a.Start())
 	}
 	for name, took := range map[string][]time.Duration{"reads": reads, "writes": writes} {
 		slices.Sort(took)

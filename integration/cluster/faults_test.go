@@ -39,31 +39,35 @@ type fault struct {
 
 func faults() []fault {
 	return []fault{
-		{"kill -9", func(t *testing.T, all []*member, last func()) { all[0].Kill(); last(); must(t, all[0].Launch()) }},
+		{"kill -9", func(t *testing.T, all []*member, last func()) {
+			all[0].Kill()
+			last()
+			testutil.Must(t, all[0].Launch())
+		}},
 		{"kill -9 of all", func(t *testing.T, all []*member, _ func()) {
 			for _, m := range all {
-				must(t, m.Signal(syscall.SIGSTOP))
+				testutil.Must(t, m.Signal(syscall.SIGSTOP))
 			}
 			for _, m := range all {
 				m.Kill()
-				must(t, m.Launch())
+				testutil.Must(t, m.Launch())
 			}
 		}},
 		{"restart", func(t *testing.T, all []*member, _ func()) {
-			must(t, all[0].Stop(t.Context()))
-			must(t, all[0].Launch())
+			testutil.Must(t, all[0].Stop(t.Context()))
+			testutil.Must(t, all[0].Launch())
 		}},
 		{"frozen", func(t *testing.T, all []*member, last func()) {
-			must(t, all[0].Signal(syscall.SIGSTOP))
+			testutil.Must(t, all[0].Signal(syscall.SIGSTOP))
 			last()
-			must(t, all[0].Signal(syscall.SIGCONT))
+			testutil.Must(t, all[0].Signal(syscall.SIGCONT))
 		}},
 		{"full disk", func(t *testing.T, all []*member, last func()) {
 			free := all[0].fillDisk()
 			last()
 			free()
 			all[0].Kill() // a device whose index could not be written needs a restart
-			must(t, all[0].Launch())
+			testutil.Must(t, all[0].Launch())
 		}},
 		{"machine lost and replaced", func(t *testing.T, all []*member, _ func()) {
 			all[0].Kill()
@@ -195,7 +199,7 @@ func runHistory(t *testing.T, n *nemesis) {
 		time.Sleep(300 * time.Millisecond)
 		n.round(round, all)
 		for _, m := range all {
-			must(t, m.WaitReady())
+			testutil.Must(t, m.WaitReady())
 		}
 		time.Sleep(300 * time.Millisecond)
 		stop()
@@ -250,10 +254,10 @@ func TestUpgrade(t *testing.T) {
 				t.Errorf("after all nodes were upgraded the cluster version has not risen: %v", err)
 			}
 		}
-		must(t, all[0].Stop(t.Context()))
+		testutil.Must(t, all[0].Stop(t.Context()))
 		all[1].fill(7*round, 7*round+7)
 		t.Setenv(binary, version)
-		must(t, all[0].serve())
+		testutil.Must(t, all[0].serve())
 		all[0].check(7*round + 7)
 		stop()
 		clients.Wait()

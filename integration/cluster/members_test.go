@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -38,7 +39,7 @@ func (m *member) refuses(text string, args ...string) {
 func (m *member) removeLost(lost *member) { m.remove("--force", lost.name) }
 
 func (m *member) remove(args ...string) {
-	eventually(m.t, "remove", func() error {
+	testutil.EventuallySucceeds(m.t, "remove", func() error {
 		out, err := m.CLI(append([]string{"cluster", "remove"}, args...)...)
 		if strings.Contains(out, "there is no node") { // an attempt with an unknown outcome has done it
 			return nil
@@ -87,8 +88,8 @@ func TestGrowAndReplaceEveryMember(t *testing.T) {
 	d.cli("cluster", "drain", c.name)
 	d.cli("cluster", "promote", c.name)
 	d.cli("cluster", "drain", b.name)
-	eventually(t, "remove after drain", func() error { _, err := d.CLI("cluster", "remove", b.name); return err })
-	must(t, b.Stop(t.Context()))
+	testutil.EventuallySucceeds(t, "remove after drain", func() error { _, err := d.CLI("cluster", "remove", b.name); return err })
+	testutil.Must(t, b.Stop(t.Context()))
 	d.settle()
 	if out := e.cli("admin", "scrub"); !strings.Contains(out, `"shardsDiffering": 0`) {
 		t.Errorf("scrub: %s", out)
@@ -100,10 +101,10 @@ func TestGrowAndReplaceEveryMember(t *testing.T) {
 func TestJoinIsRefused(t *testing.T) {
 	a, used, b := alone(t), alone(t), machine(t)
 	used.fill(0, 7)
-	must(t, used.Stop(t.Context()))
+	testutil.Must(t, used.Stop(t.Context()))
 	token := a.token()
 	wantError(t, used.serve("--join", token), "holds the data of a server")
-	must(t, used.Start())
+	testutil.Must(t, used.Start())
 	used.check(7)
 	wantError(t, b.serve("--join", token[:40]), "no whole token")
 	wantError(t, b.serve("--join", a.cli("cluster", "token", "--valid", "1ns")), "has expired")
@@ -112,9 +113,9 @@ func TestJoinIsRefused(t *testing.T) {
 	if out := a.cli("cluster", "status"); !strings.Contains(out, "alone") {
 		t.Fatalf("after refusals only: %s", out)
 	}
-	must(t, b.serve("--join", token))
+	testutil.Must(t, b.serve("--join", token))
 	wantError(t, machine(t).serve("--join", token), "used already")
-	must(t, b.Stop(t.Context()))
+	testutil.Must(t, b.Stop(t.Context()))
 	wantError(t, b.serve("--join", used.token()), "another cluster")
 }
 
@@ -128,7 +129,7 @@ func TestRecoverTheSurvivorOfTwo(t *testing.T) {
 	b.Kill()
 	b.refuses("--accept-loss", "cluster", "recover")
 	b.cli("cluster", "recover", "--accept-loss")
-	must(t, b.serve())
+	testutil.Must(t, b.serve())
 	b.fill(21, 28)
 	c := b.add()
 	wantError(t, a.Start(), "was removed")
@@ -144,16 +145,16 @@ func TestOlderCopyOfAFolder(t *testing.T) {
 	b.Kill()
 	older := t.TempDir()
 	sh(t, `cp -a "$1"/. "$2"`, b.disk, older)
-	must(t, b.Start())
+	testutil.Must(t, b.Start())
 	a.fill(1, 7)
 	a.Kill()
 	b.Kill()
 	sh(t, `rm -r "$1"/*; cp -a "$2"/. "$1"`, b.disk, older)
-	must(t, b.Launch())
-	must(t, c.Launch())
-	eventually(t, "the warning", func() error { return exec.Command("grep", "-q", "is a copy", b.LogFile).Run() })
+	testutil.Must(t, b.Launch())
+	testutil.Must(t, c.Launch())
+	testutil.EventuallySucceeds(t, "the warning", func() error { return exec.Command("grep", "-q", "is a copy", b.LogFile).Run() })
 	time.Sleep(2 * time.Second) // for an election that must not succeed
-	must(t, a.Start())
+	testutil.Must(t, a.Start())
 	c.check(7)
 	if log := a.LogTail(1 << 20); strings.Contains(log, "is a copy") {
 		t.Errorf("a folder that was left alone is taken for a copy:\n%s", log)
@@ -212,7 +213,7 @@ func TestAnyMemberAnswers(t *testing.T) {
 			t.Errorf("GET: %v, %v; want ServiceUnavailable", r, err)
 		}
 		r, err := http.Get(a.Admin + "/readyz")
-		must(t, err)
+		testutil.Must(t, err)
 		if r.Body.Close(); r.StatusCode != 503 || !strings.Contains(a.cli("cluster", "status"), "serves no requests") {
 			t.Errorf("/readyz says %s, and status %s", r.Status, a.cli("cluster", "status"))
 		}
@@ -220,8 +221,8 @@ func TestAnyMemberAnswers(t *testing.T) {
 		a.check(14)
 	})
 	t.Run("also at a new address", func(t *testing.T) {
-		must(t, c.Stop(t.Context()))
-		must(t, c.serve("--cluster-address", c.ip+":9102"))
+		testutil.Must(t, c.Stop(t.Context()))
+		testutil.Must(t, c.serve("--cluster-address", c.ip+":9102"))
 		c.check(14)
 	})
 	t.Run("copies are completed and collected everywhere", func(t *testing.T) {
@@ -230,7 +231,7 @@ func TestAnyMemberAnswers(t *testing.T) {
 				return s.Members[0].Blobs >= blobs && s.Members[0].Blobs <= 10*blobs &&
 					s.Members[1].Blobs == s.Members[0].Blobs && s.Members[2].Blobs == s.Members[0].Blobs
 			})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		each(6) // a request that was repeated may have left more
 		for n := range 14 {
@@ -239,7 +240,7 @@ func TestAnyMemberAnswers(t *testing.T) {
 		_, err := b.ClusterWhen(patience, func(s harness.Cluster) bool {
 			return max(s.Members[0].Blobs, s.Members[1].Blobs, s.Members[2].Blobs) < 3
 		})
-		must(t, err)
+		testutil.Must(t, err)
 	})
 }
 
@@ -259,9 +260,9 @@ func TestSync(t *testing.T) {
 		if n%10 != 0 {
 			content = content[:min(len(content), 5000)]
 		}
-		must(t, os.WriteFile(fmt.Sprint(in, "/", n), content, 0o600))
+		testutil.Must(t, os.WriteFile(fmt.Sprint(in, "/", n), content, 0o600))
 	}
-	must(t, os.WriteFile(in+"/disk.raw", make([]byte, 20<<20), 0o600))
+	testutil.Must(t, os.WriteFile(in+"/disk.raw", make([]byte, 20<<20), 0o600))
 	a.settle()
 	image := strings.TrimSpace(c.cli("image", "import", in+"/disk.raw", "--name", "empty"))
 	id := b.aws("ec2", "run-instances", "--image-id", image, "--instance-type", "t3.nano", "--query", "Instances[0].InstanceId", "--output", "text")
@@ -281,7 +282,7 @@ func TestSync(t *testing.T) {
 		}
 		c.Kill()
 		time.Sleep(time.Second)
-		must(t, c.Start())
+		testutil.Must(t, c.Start())
 	}
 	harness.SameTrees(t, in, out)
 	c.aws("ec2", "wait", "instance-running", "--instance-ids", id)
@@ -294,13 +295,13 @@ func TestBackup(t *testing.T) {
 	t.Setenv("AUREOLE_BACKUP_PASSPHRASE", "correct horse battery")
 	a, b, c := three(t, "--default-encryption", "AES256", "--delete-grace", "1s")
 	d := a.add()
-	eventually(t, "drain", func() error { _, err := d.CLI("cluster", "drain", d.name); return err })
+	testutil.EventuallySucceeds(t, "drain", func() error { _, err := d.CLI("cluster", "drain", d.name); return err })
 	d.settle()
 	a.fill(0, 21)
 	c.Kill()
 	place := t.TempDir() + "/backup"
 	b.fillDuring(21, func() {
-		eventually(t, "backup", func() error { // it needs leaders that stay for a moment
+		testutil.EventuallySucceeds(t, "backup", func() error { // it needs leaders that stay for a moment
 			out, err := d.CLI("backup", place)
 			if t.Log(out); strings.Contains(out, "without the bodies") {
 				t.FailNow()
@@ -308,7 +309,7 @@ func TestBackup(t *testing.T) {
 			return err
 		})
 	})
-	eventually(t, "snapshots", func() error {
+	testutil.EventuallySucceeds(t, "snapshots", func() error {
 		if left, _ := filepath.Glob(a.disk + "/blobs/snapshots/*"); len(left) > 0 {
 			return fmt.Errorf("%v are left", left)
 		}
@@ -319,7 +320,7 @@ func TestBackup(t *testing.T) {
 	}
 	restored := machine(t)
 	sh(t, `"$AUREOLE_TEST_BINARY" restore "$1" --data "$2"`, place, restored.disk)
-	must(t, restored.serve())
+	testutil.Must(t, restored.serve())
 	restored.check(21)
 	restored.add().check(21)
 }

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -25,9 +26,9 @@ var more = flag.Bool("faults.more", false, "add instances, clocks, slow disks an
 // useShiftedClocks makes the test's servers those of a binary with testdata/clock.
 func useShiftedClocks(t *testing.T) {
 	root, err := harness.Root()
-	must(t, err)
+	testutil.Must(t, err)
 	dir := t.TempDir()
-	must(t, os.WriteFile(dir+"/clock.go", []byte(`package main
+	testutil.Must(t, os.WriteFile(dir+"/clock.go", []byte(`package main
 		import ("os"; "github.com/aureole-cloud/aureole/integration/cluster/testdata/clock")
 		var _ = clock.Follow(os.Getenv("TEST_CLOCK"))`), 0o600))
 	sh(t, `cd "$1"; echo "{\"Replace\": {${TEST_MUTANT:+$TEST_MUTANT,} \"cmd/aureole/clock.go\": \"$2/clock.go\"}}" >"$2/overlay.json"
@@ -59,7 +60,7 @@ func moreFaults() []fault {
 			time.Sleep(time.Second)
 			all[0] = fresh
 			heal(append(all, old))
-			eventually(t, "drain", func() error { _, err := fresh.CLI("cluster", "drain", old.name); return err })
+			testutil.EventuallySucceeds(t, "drain", func() error { _, err := fresh.CLI("cluster", "drain", old.name); return err })
 			fresh.settle()
 			fresh.remove(old.name)
 			old.Kill()
@@ -72,11 +73,11 @@ func moreFaults() []fault {
 			m := all[0]
 			m.Kill()
 			sh(t, `cp -a "$1" "$1.older"`, m.disk)
-			must(t, m.Start())
+			testutil.Must(t, m.Start())
 			last()
 			m.Kill()
 			sh(t, `rm -rf "$1"/*; mv "$1.older"/* "$1"; rm -r "$1.older"; sync -f "$1"`, m.disk)
-			must(t, m.Start())
+			testutil.Must(t, m.Start())
 			m.settle()
 		}},
 	}
@@ -85,13 +86,13 @@ func moreFaults() []fault {
 // suspend stops a member and its monotonic clock. When it goes on, its wall clock is set back by some seconds.
 func suspend(back int64) func(*testing.T, []*member, func()) {
 	return func(t *testing.T, all []*member, _ func()) {
-		must(t, all[0].Signal(syscall.SIGSTOP))
+		testutil.Must(t, all[0].Signal(syscall.SIGSTOP))
 		sh(t, `while grep -h ^State /proc/$1/task/*/status | grep -qv stopped; do :; done`, fmt.Sprint(all[0].PID()))
 		time.Sleep(3 * time.Second)
 		all[0].clocks.Monotonic -= 3
 		all[0].clocks.Wall -= back
 		all[0].setClocks()
-		must(t, all[0].Signal(syscall.SIGCONT))
+		testutil.Must(t, all[0].Signal(syscall.SIGCONT))
 	}
 }
 
@@ -100,9 +101,9 @@ func slowSyncs(by time.Duration) func(*testing.T, []*member, func()) {
 		log := t.TempDir() + "/syncs"
 		strace := exec.Command("strace", "-f", "-o", log, "-p", fmt.Sprint(all[0].PID()),
 			"-e", "trace=fsync,fdatasync", "-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", by.Microseconds()))
-		must(t, strace.Start())
+		testutil.Must(t, strace.Start())
 		defer func() { _ = strace.Process.Signal(syscall.SIGTERM); _ = strace.Wait() }()
-		eventually(t, "a delayed sync", func() error { return exec.Command("grep", "-q", "DELAYED", log).Run() })
+		testutil.EventuallySucceeds(t, "a delayed sync", func() error { return exec.Command("grep", "-q", "DELAYED", log).Run() })
 		last()
 	}
 }
@@ -118,7 +119,7 @@ func completeAfter(t *testing.T, ahead, behind *member) {
 	var upload struct {
 		ID string `xml:"UploadId"`
 	}
-	must(t, xml.Unmarshal(behind.want(200, wire.Request{Method: "POST", Path: path, Query: "uploads="}).Body, &upload))
+	testutil.Must(t, xml.Unmarshal(behind.want(200, wire.Request{Method: "POST", Path: path, Query: "uploads="}).Body, &upload))
 	behind.want(200, wire.Request{Method: "PUT", Path: path, Query: "partNumber=1&uploadId=" + upload.ID})
 	r := wire.Request{Method: "POST", Path: path, Query: "uploadId=" + upload.ID, Body: []byte(
 		"<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>" + etag + "</ETag></Part></CompleteMultipartUpload>")}
@@ -128,7 +129,7 @@ func completeAfter(t *testing.T, ahead, behind *member) {
 
 func (m *member) importImage() string {
 	name := m.t.TempDir() + "/disk.raw"
-	must(m.t, os.WriteFile(name, make([]byte, 1<<20), 0o600))
+	testutil.Must(m.t, os.WriteFile(name, make([]byte, 1<<20), 0o600))
 	return strings.TrimSpace(m.cli("image", "import", name, "--name", "empty"))
 }
 
@@ -175,7 +176,7 @@ func (h *history) judgeInstances(m *member) {
 		Instances []instance `xml:"reservationSet>item>instancesSet>item"`
 	}
 	to, r := ec2(m.target(), "DescribeInstances")
-	must(h.t, xml.Unmarshal(do(h.t, to, r).Body, &answer))
+	testutil.Must(h.t, xml.Unmarshal(do(h.t, to, r).Body, &answer))
 	holders := map[string]string{}
 	for _, in := range answer.Instances {
 		for _, what := range []string{in.Token, in.Address} {

@@ -8,29 +8,31 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // cutPower ends members at one moment, and drops all that they have not synced.
 func cutPower(t *testing.T, members []*member) {
 	const shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH
 	for _, m := range members {
-		must(t, m.Signal(syscall.SIGKILL))
+		testutil.Must(t, m.Signal(syscall.SIGKILL))
 	}
 	for _, m := range members {
-		must(t, os.WriteFile(m.disk+"/unsynced", []byte("lost"), 0o600))
+		testutil.Must(t, os.WriteFile(m.disk+"/unsynced", []byte("lost"), 0o600))
 		disk, err := os.Open(m.disk)
-		must(t, err)
-		must(t, unix.IoctlSetPointerInt(int(disk.Fd()), shutdown, withoutFlush))
-		must(t, disk.Close())
+		testutil.Must(t, err)
+		testutil.Must(t, unix.IoctlSetPointerInt(int(disk.Fd()), shutdown, withoutFlush))
+		testutil.Must(t, disk.Close())
 	}
 	for _, m := range members {
 		m.Kill()
-		eventually(t, "unmount", func() error { return unix.Unmount(m.disk, 0) })
+		testutil.EventuallySucceeds(t, "unmount", func() error { return unix.Unmount(m.disk, 0) })
 		m.mount()
 		if left, _ := os.ReadFile(m.disk + "/unsynced"); string(left) == "lost" {
 			t.Fatal("the power cut has kept a write that was not synced")
 		}
-		must(t, os.RemoveAll(m.disk+"/unsynced"))
+		testutil.Must(t, os.RemoveAll(m.disk+"/unsynced"))
 	}
 }
 
@@ -39,10 +41,10 @@ func powerFaults() []fault {
 		return func(t *testing.T, all []*member, last func()) {
 			cutPower(t, all[:n])
 			for _, m := range all[1:n] { // they must have everything without the first
-				must(t, m.Launch())
+				testutil.Must(t, m.Launch())
 			}
 			last()
-			must(t, all[0].Launch())
+			testutil.Must(t, all[0].Launch())
 		}
 	}
 	return []fault{{"power cut of one", of(1)}, {"power cut of two", of(2)}, {"power cut of all", of(3)}}
@@ -52,7 +54,7 @@ func powerFaults() []fault {
 func (m *member) fillDisk() (free func()) {
 	if *power {
 		sh(m.t, `fallocate -l $(($(df --output=avail "$1" | tail -1) - 500))k "$1/filler" || test -s "$1/filler"`, m.disk)
-		return func() { must(m.t, os.Remove(m.disk+"/filler")) }
+		return func() { testutil.Must(m.t, os.Remove(m.disk+"/filler")) }
 	}
 	sh(m.t, `until mount -o remount,size=$(($(df --output=used "$1" | tail -1) + 500))k "$1"; do :; done`, m.disk)
 	return func() { sh(m.t, `mount -o remount,size=16g "$1"`, m.disk) }

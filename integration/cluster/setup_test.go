@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -51,13 +52,6 @@ type member struct {
 	opts           harness.Options
 	deaf           bool
 	clocks         struct{ Wall, Monotonic int64 } // offsets in seconds; see useShiftedClocks
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func sh(t testing.TB, script string, args ...string) {
@@ -110,20 +104,20 @@ func (m *member) serve(args ...string) error {
 
 func (m *member) token() string {
 	token, err := m.Token()
-	must(m.t, err)
+	testutil.Must(m.t, err)
 	return token
 }
 
 // add starts a new member of the cluster of m.
 func (m *member) add(args ...string) *member {
 	o := machine(m.t, args...)
-	must(m.t, o.serve("--join", m.token()))
+	testutil.Must(m.t, o.serve("--join", m.token()))
 	return o
 }
 
 func alone(t testing.TB, args ...string) *member {
 	m := machine(t, args...)
-	must(t, m.serve())
+	testutil.Must(t, m.serve())
 	return m
 }
 
@@ -137,14 +131,14 @@ func three(t testing.TB, args ...string) (a, b, c *member) {
 func (m *member) settle() harness.Cluster {
 	m.t.Helper()
 	c, err := m.ClusterWhen(patience, harness.Cluster.Settled)
-	must(m.t, err)
+	testutil.Must(m.t, err)
 	return c
 }
 
 func (m *member) cli(args ...string) string {
 	m.t.Helper()
 	out, err := m.CLI(args...)
-	must(m.t, err)
+	testutil.Must(m.t, err)
 	return out
 }
 
@@ -168,7 +162,7 @@ func (m *member) target() wire.Target {
 // do sends a request like an SDK: again after 503 or no answer.
 func do(t testing.TB, to wire.Target, r wire.Request) (reply *wire.Reply) {
 	t.Helper()
-	eventually(t, r.Method+" "+r.Path, func() (err error) {
+	testutil.EventuallySucceeds(t, r.Method+" "+r.Path, func() (err error) {
 		again := r
 		if reply, err = to.Do(&again); err == nil && reply.Status == 503 {
 			return fmt.Errorf("503: %s", reply.Body)
@@ -185,17 +179,6 @@ func (m *member) want(status int, r wire.Request) *wire.Reply {
 		m.t.Fatalf("%s %s?%s through %s: %d %.300s, want %d", r.Method, r.Path, r.Query, m.name, reply.Status, reply.Body, status)
 	}
 	return reply
-}
-
-func eventually(t testing.TB, what string, try func() error) {
-	t.Helper()
-	end := time.Now().Add(patience)
-	for err := try(); err != nil; err = try() {
-		if time.Now().After(end) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(200 * time.Millisecond)
-	}
 }
 
 // body returns the content of an object: one in the store, a small blob, or a streamed one.
@@ -225,9 +208,9 @@ func (m *member) check(to int) {
 // setClocks writes m.clocks to the file that the server has mapped.
 func (m *member) setClocks() {
 	f, err := os.OpenFile(m.opts.Dir+"/clock", os.O_WRONLY|os.O_CREATE, 0o600)
-	must(m.t, err)
+	testutil.Must(m.t, err)
 	defer f.Close()
-	must(m.t, binary.Write(f, binary.NativeEndian, m.clocks))
+	testutil.Must(m.t, binary.Write(f, binary.NativeEndian, m.clocks))
 }
 
 var power = flag.Bool("faults.power", false, "give members ext4 on loop devices, and add power cuts to TestFaults")

@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 const blockSize = 512 << 10
@@ -45,26 +46,26 @@ func blockOf(id *string, index int32, fill byte) *ebs.PutSnapshotBlockInput {
 func (d direct) write(t *testing.T, in ebs.StartSnapshotInput, blocks map[int32]byte) *string {
 	t.Helper()
 	in.VolumeSize = aws.Int64(1)
-	id := must(d.StartSnapshot(t.Context(), &in))(t).SnapshotId
+	id := testutil.MustGet(d.StartSnapshot(t.Context(), &in))(t).SnapshotId
 	var sums []byte
 	var g errgroup.Group
 	g.SetLimit(8)
 	for _, index := range slices.Sorted(maps.Keys(blocks)) {
 		put := blockOf(id, index, blocks[index])
-		sums = must(base64.StdEncoding.AppendDecode(sums, []byte(*put.Checksum)))(t)
+		sums = testutil.MustGet(base64.StdEncoding.AppendDecode(sums, []byte(*put.Checksum)))(t)
 		g.Go(func() error { return errorOf(d.PutSnapshotBlock(t.Context(), put)) })
 	}
-	must(id, g.Wait())(t)
-	must(d.CompleteSnapshot(t.Context(), &ebs.CompleteSnapshotInput{SnapshotId: id, ChangedBlocksCount: new(int32(len(blocks))),
+	testutil.MustGet(id, g.Wait())(t)
+	testutil.MustGet(d.CompleteSnapshot(t.Context(), &ebs.CompleteSnapshotInput{SnapshotId: id, ChangedBlocksCount: new(int32(len(blocks))),
 		Checksum: checksum(sums), ChecksumAlgorithm: "SHA256", ChecksumAggregationMethod: "LINEAR"}))(t)
 	return id
 }
 
 func (d direct) fill(t *testing.T, id *string, index *int32, token *string) byte {
 	t.Helper()
-	out := must(d.GetSnapshotBlock(t.Context(), &ebs.GetSnapshotBlockInput{SnapshotId: id, BlockIndex: index, BlockToken: token}))(t)
+	out := testutil.MustGet(d.GetSnapshotBlock(t.Context(), &ebs.GetSnapshotBlockInput{SnapshotId: id, BlockIndex: index, BlockToken: token}))(t)
 	defer out.BlockData.Close()
-	data := must(io.ReadAll(out.BlockData))(t)
+	data := testutil.MustGet(io.ReadAll(out.BlockData))(t)
 	if *out.Checksum != *checksum(data) || *out.DataLength != blockSize || bytes.Count(data, data[:1]) != blockSize {
 		t.Errorf("block %d: %d bytes, %+v", *index, len(data), out)
 	}
@@ -75,7 +76,7 @@ func (d direct) read(t *testing.T, id *string) map[int32]byte {
 	t.Helper()
 	all := map[int32]byte{}
 	for pages := ebs.NewListSnapshotBlocksPaginator(d, &ebs.ListSnapshotBlocksInput{SnapshotId: id, MaxResults: aws.Int32(100)}); pages.HasMorePages(); {
-		for _, b := range must(pages.NextPage(t.Context()))(t).Blocks {
+		for _, b := range testutil.MustGet(pages.NextPage(t.Context()))(t).Blocks {
 			all[*b.BlockIndex] = d.fill(t, id, b.BlockIndex, b.BlockToken)
 		}
 	}
@@ -97,25 +98,25 @@ func TestDirectAPIs(t *testing.T) {
 	second := d.write(t, ebs.StartSnapshotInput{ParentSnapshotId: first}, change)
 	sealed := d.write(t, ebs.StartSnapshotInput{Encrypted: aws.Bool(true), ClientToken: aws.String("once")}, map[int32]byte{5: 5})
 	c.Kill()
-	must(c, c.Start())(t)
+	testutil.MustGet(c, c.Start())(t)
 
 	got := map[int32]byte{}
-	for _, b := range must(d.ListChangedBlocks(ctx, &ebs.ListChangedBlocksInput{FirstSnapshotId: first, SecondSnapshotId: second}))(t).ChangedBlocks {
+	for _, b := range testutil.MustGet(d.ListChangedBlocks(ctx, &ebs.ListChangedBlocksInput{FirstSnapshotId: first, SecondSnapshotId: second}))(t).ChangedBlocks {
 		got[*b.BlockIndex] = d.fill(t, second, b.BlockIndex, b.SecondBlockToken)
 	}
 	if !maps.Equal(got, change) {
 		t.Errorf("changed are %v, want %v", got, change)
 	}
-	must(c.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: first}))(t)
-	v := must(c.CreateVolume(ctx, &ec2.CreateVolumeInput{SnapshotId: second, AvailabilityZone: new(c.Region + "a")}))(t).VolumeId
+	testutil.MustGet(c.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: first}))(t)
+	v := testutil.MustGet(c.CreateVolume(ctx, &ec2.CreateVolumeInput{SnapshotId: second, AvailabilityZone: new(c.Region + "a")}))(t).VolumeId
 	c.awaitVolume(t, *v, "available")
-	third := must(c.CreateSnapshot(ctx, &ec2.CreateSnapshotInput{VolumeId: v}))(t).SnapshotId
+	third := testutil.MustGet(c.CreateSnapshot(ctx, &ec2.CreateSnapshotInput{VolumeId: v}))(t).SnapshotId
 	c.awaitSnapshot(t, *third)
 
 	const secret = "secretsecretsecretsecret0"
-	open := must(d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1)}))(t)
-	must(c.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000", "--secret-key", secret))(t)
-	must(c.CreateUser(*open.OwnerId, "nobody", "AKIANOBODY0000000", secret))(t)
+	open := testutil.MustGet(d.StartSnapshot(ctx, &ebs.StartSnapshotInput{VolumeSize: aws.Int64(1)}))(t)
+	testutil.MustGet(c.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000", "--secret-key", secret))(t)
+	testutil.MustGet(c.CreateUser(*open.OwnerId, "nobody", "AKIANOBODY0000000", secret))(t)
 	eve, nobody := directOf(c.Server, "AKIAEVE0000000000", secret), directOf(c.Server, "AKIANOBODY0000000", secret)
 	wrong := blockOf(open.SnapshotId, 0, 1)
 	wrong.Checksum = checksum(nil)
@@ -153,11 +154,11 @@ func TestDirectAPIs(t *testing.T) {
 	}
 
 	place := t.TempDir()
-	must(c.CLI("backup", place, "--keys", "clear", "--rate", "0"))(t)
+	testutil.MustGet(c.CLI("backup", place, "--keys", "clear", "--rate", "0"))(t)
 	c.Kill()
-	must(c, os.RemoveAll(c.Data[0]))(t)
-	must(c.CLI("restore", place))(t)
-	must(c, c.Start())(t)
+	testutil.MustGet(c, os.RemoveAll(c.Data[0]))(t)
+	testutil.MustGet(c.CLI("restore", place))(t)
+	testutil.MustGet(c, c.Start())(t)
 	maps.Copy(want, change)
 	delete(want, 0)
 	if got := d.read(t, third); !maps.Equal(got, want) {

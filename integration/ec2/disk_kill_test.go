@@ -22,6 +22,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ebs"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/smithy-go"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var allStages = flag.Bool("disk.stages", false, "TestDiskKills kills at every stage of each action, not only at the first")
@@ -34,7 +36,7 @@ func (c *cloud) stored(t *testing.T) (u usage) {
 	admin := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("unix", filepath.Join(c.Data[0], "admin.sock"))
 	}}}
-	answer := must(admin.Get("http://localhost/admin/v1/quotas?bucket=aureole-images"))(t)
+	answer := testutil.MustGet(admin.Get("http://localhost/admin/v1/quotas?bucket=aureole-images"))(t)
 	defer answer.Body.Close()
 	if err := json.NewDecoder(answer.Body).Decode(&u); err != nil || answer.StatusCode != http.StatusOK {
 		t.Fatal(answer.Status, err)
@@ -159,7 +161,7 @@ func (l *diskLife) kill(action string, request func() error, stages ...stage) {
 		t.Fatalf("%s has more stages than there are rounds", action)
 	}
 	if l.round >= len(stages) {
-		must(0, request())(t)
+		testutil.MustGet(0, request())(t)
 		return
 	}
 	s := stages[l.round]
@@ -185,7 +187,7 @@ func (l *diskLife) kill(action string, request func() error, stages ...stage) {
 	}
 	l.Kill()
 	sent.Wait()
-	must(0, l.Start())(t)
+	testutil.MustGet(0, l.Start())(t)
 	t.Logf("killed: %s, %s", action, s.name)
 }
 
@@ -197,7 +199,7 @@ func (l *diskLife) create(in ec2.CreateVolumeInput) string {
 	}
 	l.kill("create", func() error { return errorOf(l.CreateVolume(l.t.Context(), &in, once)) },
 		made("file under way", "volumes/*"), made("file made", "volumes/*.qcow2"), answered)
-	v := *must(l.CreateVolume(l.t.Context(), &in))(l.t).VolumeId
+	v := *testutil.MustGet(l.CreateVolume(l.t.Context(), &in))(l.t).VolumeId
 	l.awaitVolume(l.t, v, "available")
 	return v
 }
@@ -255,16 +257,16 @@ func (l *diskLife) content(v string) string {
 // completed waits for the snapshot with a description, compares its content, and returns its id.
 func (l *diskLife) completed(description, want string) (id string) {
 	t, d, sum := l.t, directOf(l.Server, l.AccessKey, l.SecretKey), md5.New()
-	for _, p := range must(l.DescribeSnapshots(t.Context(), nil))(t).Snapshots {
+	for _, p := range testutil.MustGet(l.DescribeSnapshots(t.Context(), nil))(t).Snapshots {
 		if aws.ToString(p.Description) == description {
 			id = *p.SnapshotId
 		}
 	}
 	l.awaitSnapshot(t, id)
-	for _, b := range must(d.ListSnapshotBlocks(t.Context(), &ebs.ListSnapshotBlocksInput{SnapshotId: &id}))(t).Blocks {
-		data := must(d.GetSnapshotBlock(t.Context(), &ebs.GetSnapshotBlockInput{SnapshotId: &id, BlockIndex: b.BlockIndex, BlockToken: b.BlockToken}))(t).BlockData
-		must(io.Copy(sum, data))(t)
-		must(0, data.Close())(t)
+	for _, b := range testutil.MustGet(d.ListSnapshotBlocks(t.Context(), &ebs.ListSnapshotBlocksInput{SnapshotId: &id}))(t).Blocks {
+		data := testutil.MustGet(d.GetSnapshotBlock(t.Context(), &ebs.GetSnapshotBlockInput{SnapshotId: &id, BlockIndex: b.BlockIndex, BlockToken: b.BlockToken}))(t).BlockData
+		testutil.MustGet(io.Copy(sum, data))(t)
+		testutil.MustGet(0, data.Close())(t)
 	}
 	if got := fmt.Sprintf("%x  -", sum.Sum(nil)); got != want {
 		t.Fatalf("the %s has %s, want %s", description, got, want)

@@ -16,6 +16,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -26,14 +28,14 @@ var (
 // TestDiskSpeed prints the figures of docs/ec2-volumes.md beside their targets. It does not fail for them.
 func TestDiskSpeed(t *testing.T) {
 	m, program := guests(t).machine(t), filepath.Join(t.TempDir(), "diskload")
-	must(exec.Command("env", "CGO_ENABLED=0", "go", "build", "-ldflags=-s", "-o", program, "./testdata/diskload").Output())(t)
-	upload := must(m.client.NewSession())(t)
-	upload.Stdin = bytes.NewReader(must(os.ReadFile(program))(t))
-	must(upload.Output("cat >/bin/diskload && chmod +x /bin/diskload"))(t)
+	testutil.MustGet(exec.Command("env", "CGO_ENABLED=0", "go", "build", "-ldflags=-s", "-o", program, "./testdata/diskload").Output())(t)
+	upload := testutil.MustGet(m.client.NewSession())(t)
+	upload.Stdin = bytes.NewReader(testutil.MustGet(os.ReadFile(program))(t))
+	testutil.MustGet(upload.Output("cat >/bin/diskload && chmod +x /bin/diskload"))(t)
 
 	raw := filepath.Join(m.Data[0], "machines", "raw")
-	must(exec.Command("truncate", "-s", "4G", raw).Output())(t)
-	must(exec.Command("virsh", "-c", m.virsh, "attach-disk", m.id, raw, "vdz", "--serial", "raw", "--subdriver", "raw").Output())(t)
+	testutil.MustGet(exec.Command("truncate", "-s", "4G", raw).Output())(t)
+	testutil.MustGet(exec.Command("virsh", "-c", m.virsh, "attach-disk", m.id, raw, "vdz", "--serial", "raw", "--subdriver", "raw").Output())(t)
 	v := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(4)})
 	fill := func(v string) { m.do(t, "diskload fill "+node(v)+" 256 1") }
 	fill("raw")
@@ -71,7 +73,7 @@ func TestDiskSpeed(t *testing.T) {
 	for n := range 5 {
 		m.noLeaks(t)
 		restored := m.plug(t, fmt.Sprintf("/dev/sd%c", 'g'+n), ec2.CreateVolumeInput{SnapshotId: &after, VolumeInitializationRate: aws.Int32(100)})
-		first := must(strconv.Atoi(m.do(t, "diskload first "+node(restored)+" 3960 "+node("raw"))))(t)
+		first := testutil.MustGet(strconv.Atoi(m.do(t, "diskload first "+node(restored)+" 3960 "+node("raw"))))(t)
 		t.Logf("first read of the last block of a volume that is %s: %v (want 50ms)", m.initialization(t, restored), time.Duration(first)*time.Microsecond)
 		m.awaitFilled(t, restored)
 	}
@@ -80,25 +82,25 @@ func TestDiskSpeed(t *testing.T) {
 
 // compare returns the operations per second of a load on its volume and on the raw file, until wait returns.
 func (m *machine) compare(t *testing.T, load string, wait func()) (ours, theirs float64) {
-	s := must(m.client.NewSession())(t)
+	s := testutil.MustGet(m.client.NewSession())(t)
 	defer s.Close()
-	in, out := must(s.StdinPipe())(t), must(s.StdoutPipe())(t)
-	must(0, s.Start("diskload "+load+" "+node("raw")))(t)
+	in, out := testutil.MustGet(s.StdinPipe())(t), testutil.MustGet(s.StdoutPipe())(t)
+	testutil.MustGet(0, s.Start("diskload "+load+" "+node("raw")))(t)
 	wait()
-	must(0, in.Close())(t)
-	must(fmt.Fscan(out, &ours, &theirs))(t)
+	testutil.MustGet(0, in.Close())(t)
+	testutil.MustGet(fmt.Fscan(out, &ours, &theirs))(t)
 	return ours, theirs
 }
 
 // stalls prints the longest write of the guest during each of many calls of CreateSnapshot.
 func (m *machine) stalls(t *testing.T, v string) {
-	writer := must(m.client.NewSession())(t)
+	writer := testutil.MustGet(m.client.NewSession())(t)
 	defer writer.Close()
-	in, out := must(writer.StdinPipe())(t), must(writer.StdoutPipe())(t)
-	must(m, writer.Start("diskload stall "+node(v)))(t)
+	in, out := testutil.MustGet(writer.StdinPipe())(t), testutil.MustGet(writer.StdoutPipe())(t)
+	testutil.MustGet(m, writer.Start("diskload stall "+node(v)))(t)
 	longest := func() (d time.Duration) {
-		must(fmt.Fprintln(in))(t)
-		must(fmt.Fscan(out, &d))(t)
+		testutil.MustGet(fmt.Fprintln(in))(t)
+		testutil.MustGet(fmt.Fscan(out, &d))(t)
 		return d * time.Microsecond
 	}
 	var all []time.Duration

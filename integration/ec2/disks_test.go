@@ -16,12 +16,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func (c *cloud) awaitImage(t *testing.T, id string) (img types.Image) {
 	t.Helper()
 	becomes(t, id, "available", func() string {
-		img = must(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{id}}))(t).Images[0]
+		img = testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{id}}))(t).Images[0]
 		return string(img.State)
 	})
 	return img
@@ -30,14 +32,14 @@ func (c *cloud) awaitImage(t *testing.T, id string) (img types.Image) {
 func (c *cloud) awaitModified(t *testing.T, id string) {
 	t.Helper()
 	becomes(t, "the modification of "+id, "completed", func() string {
-		out := must(c.DescribeVolumesModifications(t.Context(), &ec2.DescribeVolumesModificationsInput{VolumeIds: []string{id}}))(t)
+		out := testutil.MustGet(c.DescribeVolumesModifications(t.Context(), &ec2.DescribeVolumesModificationsInput{VolumeIds: []string{id}}))(t)
 		return string(out.VolumesModifications[0].ModificationState)
 	})
 }
 
 func (m *machine) grow(t *testing.T, in ec2.ModifyVolumeInput) {
 	t.Helper()
-	must(m.ModifyVolume(t.Context(), &in))(t)
+	testutil.MustGet(m.ModifyVolume(t.Context(), &in))(t)
 	m.between()
 	m.awaitModified(t, *in.VolumeId)
 }
@@ -75,10 +77,10 @@ func (m *machine) chain(t *testing.T, encrypted bool) {
 	}
 	m.detach(t, v)
 	last := m.snapshot(t, v)
-	must(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t) // waits for the snapshot
-	must(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &first}))(t)
-	copied := *must(m.CopySnapshot(ctx, &ec2.CopySnapshotInput{SourceSnapshotId: &live, SourceRegion: &m.Region}))(t).SnapshotId
-	must(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &live}))(t)
+	testutil.MustGet(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t) // waits for the snapshot
+	testutil.MustGet(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &first}))(t)
+	copied := *testutil.MustGet(m.CopySnapshot(ctx, &ec2.CopySnapshotInput{SourceSnapshotId: &live, SourceRegion: &m.Region}))(t).SnapshotId
+	testutil.MustGet(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &live}))(t)
 	m.between()
 	m.awaitVolume(t, v, "gone")
 	for snapshot, want := range map[string]string{copied: liveSum, last: lastSum} {
@@ -88,7 +90,7 @@ func (m *machine) chain(t *testing.T, encrypted bool) {
 			t.Errorf("a volume of %s has %s, want %s", snapshot, got, want)
 		}
 		m.detach(t, v)
-		must(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t)
+		testutil.MustGet(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t)
 		m.noKey(t, v)
 	}
 }
@@ -130,9 +132,9 @@ func TestCreateImage(t *testing.T) {
 	m.do(t, "mkfs.ext4 -q "+node(v)+" && mkdir /data && mount -t ext4 "+node(v)+" /data")
 	m.do(t, "(n=0; until [ -e /tmp/stop ]; do n=$((n+1)); for f in /data/log /root/log; do echo $n >>$f; sync; done; done) </dev/null >/dev/null 2>&1 &")
 	m.sees(t, "grep -x 3 /root/log", "3")
-	hot := *must(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: aws.String("hot"), NoReboot: aws.Bool(true)}))(t).ImageId
+	hot := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: aws.String("hot"), NoReboot: aws.Bool(true)}))(t).ImageId
 	bootID := m.do(t, "touch /tmp/stop; echo later >/root/later; cat /proc/sys/kernel/random/boot_id")
-	cold := *must(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: aws.String("cold"),
+	cold := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: aws.String("cold"),
 		BlockDeviceMappings: []types.BlockDeviceMapping{{DeviceName: aws.String("/dev/sdf"), NoDevice: aws.String("")}}}))(t).ImageId
 	m.awaitImage(t, hot)
 	m.awaitImage(t, cold)
@@ -140,12 +142,12 @@ func TestCreateImage(t *testing.T) {
 	if m.do(t, "cat /proc/sys/kernel/random/boot_id") == bootID {
 		t.Error("the guest was not started again")
 	}
-	sealed := *must(m.CopyImage(ctx, &ec2.CopyImageInput{SourceImageId: &cold, SourceRegion: &m.Region, Name: aws.String("sealed"), Encrypted: aws.Bool(true)}))(t).ImageId
-	gone := must(m.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &cold, DeleteAssociatedSnapshots: aws.Bool(true)}))(t).DeleteSnapshotResults
+	sealed := *testutil.MustGet(m.CopyImage(ctx, &ec2.CopyImageInput{SourceImageId: &cold, SourceRegion: &m.Region, Name: aws.String("sealed"), Encrypted: aws.Bool(true)}))(t).ImageId
+	gone := testutil.MustGet(m.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &cold, DeleteAssociatedSnapshots: aws.Bool(true)}))(t).DeleteSnapshotResults
 	if len(gone) != 1 || gone[0].ReturnCode != types.SnapshotReturnCodesSuccess {
 		t.Errorf("the snapshots of the image: %+v", gone)
 	}
-	must(m.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &m.image}))(t)
+	testutil.MustGet(m.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &m.image}))(t)
 	m.endAll(t)
 
 	m.Kill()
@@ -153,7 +155,7 @@ func TestCreateImage(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.awaitVolume(t, v, "error")
-	must(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t)
+	testutil.MustGet(m.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: &v}))(t)
 	m.launch(t, hot)
 	if got := m.do(t, "ls /root; echo $(($(tail -1 /mnt/vol*/log) - $(tail -1 /root/log)))"); got != "log\n0" && got != "log\n1" {
 		t.Errorf("the volumes are not of one instant: %q", got)

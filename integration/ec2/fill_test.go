@@ -14,11 +14,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ebs"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func (c *cloud) initialization(t *testing.T, id string) string {
 	t.Helper()
-	return *must(c.DescribeVolumeStatus(t.Context(), &ec2.DescribeVolumeStatusInput{VolumeIds: []string{id}}))(t).VolumeStatuses[0].VolumeStatus.Details[1].Status
+	return *testutil.MustGet(c.DescribeVolumeStatus(t.Context(), &ec2.DescribeVolumeStatusInput{VolumeIds: []string{id}}))(t).VolumeStatuses[0].VolumeStatus.Details[1].Status
 }
 
 func (c *cloud) awaitFilled(t *testing.T, id string) {
@@ -55,10 +57,10 @@ func (m *machine) filling(t *testing.T) {
 	m.awaitSnapshot(t, first)
 
 	v := m.plug(t, "/dev/sdg", ec2.CreateVolumeInput{SnapshotId: &first, Size: aws.Int32(101), VolumeInitializationRate: aws.Int32(100)})
-	must(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &first}))(t)
+	testutil.MustGet(m.DeleteSnapshot(ctx, &ec2.DeleteSnapshotInput{SnapshotId: &first}))(t)
 	t.Logf("at the kill the volume is %s", m.initialization(t, v))
 	m.Kill()
-	must(m, m.Start())(t)
+	testutil.MustGet(m, m.Start())(t)
 	check("the new volume", v)
 	m.do(t, "echo written | dd of="+node(v)+" bs=512k seek=4111 conv=fsync")
 	last = tail(v)
@@ -73,17 +75,17 @@ func (m *machine) filling(t *testing.T) {
 	m.attach(t, v, "/dev/sdg")
 	check("the filled volume", v)
 
-	must(m.EnableFastSnapshotRestores(ctx, &ec2.EnableFastSnapshotRestoresInput{SourceSnapshotIds: []string{second}, AvailabilityZones: []string{m.zone}}))(t)
+	testutil.MustGet(m.EnableFastSnapshotRestores(ctx, &ec2.EnableFastSnapshotRestoresInput{SourceSnapshotIds: []string{second}, AvailabilityZones: []string{m.zone}}))(t)
 	becomes(t, "fast restore", "enabled", func() string {
-		return string(must(m.DescribeFastSnapshotRestores(ctx, nil))(t).FastSnapshotRestores[0].State)
+		return string(testutil.MustGet(m.DescribeFastSnapshotRestores(ctx, nil))(t).FastSnapshotRestores[0].State)
 	})
 	check("a volume of its snapshot", m.plug(t, "/dev/sdh", ec2.CreateVolumeInput{SnapshotId: &second}))
 
 	// Without its newest layer a volume would be as of its last snapshot.
 	m.detach(t, source)
 	m.Kill()
-	must(m, os.Remove(filepath.Join(m.Data[0], "machines", "volumes", source+".1.qcow2")))(t)
-	must(m, m.Start())(t)
+	testutil.MustGet(m, os.Remove(filepath.Join(m.Data[0], "machines", "volumes", source+".1.qcow2")))(t)
+	testutil.MustGet(m, m.Start())(t)
 	m.awaitVolume(t, source, "error")
 }
 
@@ -111,8 +113,8 @@ func (m *machine) multiAttach(t *testing.T) {
 		}
 	}
 	other.do(t, "echo disable >/sys/firmware/acpi/interrupts/gpe01") // the event of hotplug
-	must(m.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: &v, InstanceId: &other.id, Force: aws.Bool(true)}))(t)
-	becomes(t, "the attachments", "1", func() string { return fmt.Sprint(len(must(m.volumes(ctx))(t)[v].Attachments)) })
+	testutil.MustGet(m.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: &v, InstanceId: &other.id, Force: aws.Bool(true)}))(t)
+	becomes(t, "the attachments", "1", func() string { return fmt.Sprint(len(testutil.MustGet(m.volumes(ctx))(t)[v].Attachments)) })
 	other.do(t, "echo alive | dd of=/root/alive conv=fsync && [ -b "+node(v)+" ]") // it has not noticed, and has its other disk
 	m.detach(t, v)
 	snapshot := m.snapshot(t, v)
@@ -127,8 +129,8 @@ func (m *machine) multiAttach(t *testing.T) {
 func TestGuestThatHangs(t *testing.T) {
 	c, ctx, empty := start(t, "libvirt"), t.Context(), filepath.Join(t.TempDir(), "empty")
 	t.Cleanup(func() { c.clean(t) })
-	must(c, os.WriteFile(empty, make([]byte, 1<<20), 0o600))(t)
-	c.image = strings.TrimSpace(must(c.CLI("image", "import", empty, "--name", "empty"))(t))
+	testutil.MustGet(c, os.WriteFile(empty, make([]byte, 1<<20), 0o600))(t)
+	c.image = strings.TrimSpace(testutil.MustGet(c.CLI("image", "import", empty, "--name", "empty"))(t))
 	i := c.await(t, *c.run(t, nil)[0].InstanceId, types.InstanceStateNameRunning, 3*boot)
 	d, want := directOf(c.Server, c.AccessKey, c.SecretKey), map[int32]byte{}
 	for n := range int32(100) {
@@ -136,21 +138,21 @@ func TestGuestThatHangs(t *testing.T) {
 	}
 	attach := func(device string, in ec2.CreateVolumeInput) *string {
 		in.AvailabilityZone = i.Placement.AvailabilityZone
-		v := must(c.CreateVolume(ctx, &in))(t).VolumeId
+		v := testutil.MustGet(c.CreateVolume(ctx, &in))(t).VolumeId
 		c.awaitVolume(t, *v, "available")
-		must(c.AttachVolume(ctx, &ec2.AttachVolumeInput{VolumeId: v, InstanceId: i.InstanceId, Device: &device}))(t)
+		testutil.MustGet(c.AttachVolume(ctx, &ec2.AttachVolumeInput{VolumeId: v, InstanceId: i.InstanceId, Device: &device}))(t)
 		c.awaitVolume(t, *v, "attached")
 		return v
 	}
 	kept := attach("/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(4), VolumeType: types.VolumeTypeIo1, Iops: aws.Int32(100), MultiAttachEnabled: new(true)})
 	v := attach("/dev/sdg", ec2.CreateVolumeInput{SnapshotId: d.write(t, ebs.StartSnapshotInput{Encrypted: new(true)}, want), VolumeInitializationRate: aws.Int32(100)})
 	t.Logf("attached, the volume is %s", c.initialization(t, *v))
-	must(c.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: kept, Force: new(true)}))(t)
+	testutil.MustGet(c.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: kept, Force: new(true)}))(t)
 	c.awaitVolume(t, *kept, "available")
 	c.awaitFilled(t, *v)
-	must(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{*i.InstanceId}, Force: new(true)}))(t)
+	testutil.MustGet(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{*i.InstanceId}, Force: new(true)}))(t)
 	c.await(t, *i.InstanceId, types.InstanceStateNameStopped, boot)
-	snapshot := must(c.CreateSnapshot(ctx, &ec2.CreateSnapshotInput{VolumeId: v}))(t).SnapshotId
+	snapshot := testutil.MustGet(c.CreateSnapshot(ctx, &ec2.CreateSnapshotInput{VolumeId: v}))(t).SnapshotId
 	c.awaitSnapshot(t, *snapshot)
 	if got := d.read(t, snapshot); !maps.Equal(got, want) {
 		t.Errorf("the volume has %v, want %v", got, want)

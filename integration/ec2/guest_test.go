@@ -28,10 +28,10 @@ func TestGuestLivesWithFirewallVolumeAndSnapshot(t *testing.T) {
 	}
 	rule := []types.IpPermission{{IpProtocol: new("tcp"), FromPort: new(int32(7000)), ToPort: new(int32(7000)),
 		IpRanges: []types.IpRange{{CidrIp: new("0.0.0.0/0")}}}}
-	must(m.AuthorizeSecurityGroupIngress(ctx,
+	testutil.MustGet(m.AuthorizeSecurityGroupIngress(ctx,
 		&ec2.AuthorizeSecurityGroupIngressInput{GroupId: &m.group, IpPermissions: rule}))(t)
 	testutil.Eventually(t, "the rule opens the port", func() bool { return reaches(web, time.Second) })
-	must(m.RevokeSecurityGroupIngress(ctx,
+	testutil.MustGet(m.RevokeSecurityGroupIngress(ctx,
 		&ec2.RevokeSecurityGroupIngressInput{GroupId: &m.group, IpPermissions: rule}))(t)
 	testutil.Eventually(t, "the port closes without the rule", func() bool { return !reaches(web, time.Second) })
 
@@ -42,10 +42,10 @@ func TestGuestLivesWithFirewallVolumeAndSnapshot(t *testing.T) {
 	latest := m.scribble(t, volume, 4)
 	restored := m.plug(t, "/dev/sdg", ec2.CreateVolumeInput{SnapshotId: &snapshot})
 
-	must(m.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{m.id}}))(t)
+	testutil.MustGet(m.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{m.id}}))(t)
 	m.await(t, m.id, types.InstanceStateNameStopped, boot)
 	m.noLeaks(t)
-	must(m.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{m.id}}))(t)
+	testutil.MustGet(m.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{m.id}}))(t)
 	m.login(t)
 	for id, want := range map[string]string{volume: latest, restored: atSnapshot} {
 		if got := m.sum(t, id); got != want {

@@ -15,20 +15,22 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // A disk image in S3 becomes a snapshot with the same blocks, however it is packed. What is no disk leaves nothing behind.
 func TestImportSnapshot(t *testing.T) {
 	c, ctx, dir := start(t, "off"), t.Context(), t.TempDir()
 	raw := append(make([]byte, 2*blockSize), bytes.Repeat([]byte{7}, blockSize)...)
-	must(dir, os.WriteFile(filepath.Join(dir, "disk.raw"), append(raw, make([]byte, blockSize)...), 0o600))(t)
+	testutil.MustGet(dir, os.WriteFile(filepath.Join(dir, "disk.raw"), append(raw, make([]byte, blockSize)...), 0o600))(t)
 	pack := exec.Command("sh", "-ec", `qemu-img convert -O vmdk -o subformat=streamOptimized disk.raw disk.vmdk; gzip -k disk.raw; echo >disk.ovf
 		tar cf disk.ova disk.ovf disk.vmdk; tar czf two.tgz disk.raw disk.vmdk; tar cf none.ova disk.ovf; head -c -6 disk.raw.gz >cut.gz
 		qemu-img convert -O qcow2 disk.raw whole; head -c -5000 whole >cut.qcow2
 		echo '<Envelope><References><File ovf:href="disk.vmdk"/><File ovf:href="2.vmdk"/></References></Envelope>' >two.ovf; tar cf cut.ova two.ovf disk.vmdk
 		qemu-img create -q -f qcow2 -F raw -b /etc/passwd chained 1M; gzip chained`)
 	pack.Dir = dir
-	must(pack.Output())(t)
+	testutil.MustGet(pack.Output())(t)
 	faults := map[string]string{"disk.raw.gz": "", "disk.ova": "", "two.tgz": "several disks", "none.ova": "no disk", "cut.gz": "cut off", "chained.gz": "another file",
 		"cut.qcow2": "cut off", "cut.ova": "cut off"}
 	files := map[string]string{}
@@ -37,15 +39,15 @@ func TestImportSnapshot(t *testing.T) {
 	}
 	c.bucket(t, "disks", files)
 	for name, fault := range faults {
-		id := *must(c.ImportSnapshot(ctx, &ec2.ImportSnapshotInput{Encrypted: new(name == "disk.ova"),
+		id := *testutil.MustGet(c.ImportSnapshot(ctx, &ec2.ImportSnapshotInput{Encrypted: new(name == "disk.ova"),
 			DiskContainer: &types.SnapshotDiskContainer{Url: new("s3://disks/" + name)}}))(t).ImportTaskId
 		if fault == "" {
 			c.Kill()
-			must(c, c.Start())(t)
+			testutil.MustGet(c, c.Start())(t)
 		}
 		var task *types.SnapshotTaskDetail
 		becomes(t, name+" active", "false", func() string {
-			task = must(c.DescribeImportSnapshotTasks(ctx, &ec2.DescribeImportSnapshotTasksInput{ImportTaskIds: []string{id}}))(t).ImportSnapshotTasks[0].SnapshotTaskDetail
+			task = testutil.MustGet(c.DescribeImportSnapshotTasks(ctx, &ec2.DescribeImportSnapshotTasksInput{ImportTaskIds: []string{id}}))(t).ImportSnapshotTasks[0].SnapshotTaskDetail
 			return fmt.Sprint(*task.Status == "active")
 		})
 		if said := aws.ToString(task.StatusMessage); (*task.Status == "completed") != (fault == "") || !strings.Contains(said, fault) {
@@ -58,15 +60,17 @@ func TestImportSnapshot(t *testing.T) {
 			t.Errorf("%s has the blocks %v, encrypted: %v", name, got, *task.Encrypted)
 		}
 	}
-	left := must(filepath.Glob(filepath.Join(c.Data[0], "scratch", "*")))(t)
-	if all := must(c.DescribeSnapshots(ctx, nil))(t).Snapshots; len(all) != 2 || len(left) != 0 {
+	left := testutil.MustGet(filepath.Glob(filepath.Join(c.Data[0], "scratch", "*")))(t)
+	if all := testutil.MustGet(c.DescribeSnapshots(ctx, nil))(t).Snapshots; len(all) != 2 || len(left) != 0 {
 		t.Errorf("there are %d snapshots and the files %v", len(all), left)
 	}
 
-	must(c.EnableEbsEncryptionByDefault(ctx, nil))(t)
-	must(c.ImportImage(ctx, &ec2.ImportImageInput{DiskContainers: []types.ImageDiskContainer{{Url: new("s3://disks/disk.ova")}}}))(t)
-	becomes(t, "the import", "completed", func() string { return *must(c.DescribeImportImageTasks(ctx, nil))(t).ImportImageTasks[0].Status })
-	if root := must(c.DescribeImages(ctx, nil))(t).Images[0].BlockDeviceMappings[0].Ebs; !*root.Encrypted {
+	testutil.MustGet(c.EnableEbsEncryptionByDefault(ctx, nil))(t)
+	testutil.MustGet(c.ImportImage(ctx, &ec2.ImportImageInput{DiskContainers: []types.ImageDiskContainer{{Url: new("s3://disks/disk.ova")}}}))(t)
+	becomes(t, "the import", "completed", func() string {
+		return *testutil.MustGet(c.DescribeImportImageTasks(ctx, nil))(t).ImportImageTasks[0].Status
+	})
+	if root := testutil.MustGet(c.DescribeImages(ctx, nil))(t).Images[0].BlockDeviceMappings[0].Ebs; !*root.Encrypted {
 		t.Error("an imported image is not encrypted by default")
 	}
 }

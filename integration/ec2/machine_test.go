@@ -14,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 	"golang.org/x/crypto/ssh"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // boot is how long a guest may take to be reachable on a machine that emulates it and does other things too.
@@ -42,17 +44,6 @@ func (c *cloud) keyAndGroup(t *testing.T, name string) (key ssh.Signer, group st
 	return key, *made.GroupId
 }
 
-// must returns a function that ends the test if a call has failed: must(c.Call(...))(t).
-func must[T any](out T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return out
-	}
-}
-
 // becomes waits until state returns want.
 func becomes(t *testing.T, what, want string, state func() string) {
 	t.Helper()
@@ -71,7 +62,7 @@ func becomes(t *testing.T, what, want string, state func() string) {
 func (c *cloud) awaitVolume(t *testing.T, id, state string) {
 	t.Helper()
 	becomes(t, id, state, func() string {
-		v, there := must(c.volumes(t.Context()))(t)[id]
+		v, there := testutil.MustGet(c.volumes(t.Context()))(t)[id]
 		switch {
 		case !there:
 			return "gone"
@@ -85,7 +76,7 @@ func (c *cloud) awaitVolume(t *testing.T, id, state string) {
 func (c *cloud) awaitSnapshot(t *testing.T, id string) {
 	t.Helper()
 	becomes(t, id, "completed", func() string {
-		return string(must(c.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{id}}))(t).Snapshots[0].State)
+		return string(testutil.MustGet(c.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{id}}))(t).Snapshots[0].State)
 	})
 }
 
@@ -130,7 +121,7 @@ func node(volume string) string   { return "/dev/disk/by-id/virtio-" + serial(vo
 func (m *machine) plug(t *testing.T, device string, in ec2.CreateVolumeInput) string {
 	t.Helper()
 	in.AvailabilityZone = &m.zone
-	id := *must(m.CreateVolume(t.Context(), &in))(t).VolumeId
+	id := *testutil.MustGet(m.CreateVolume(t.Context(), &in))(t).VolumeId
 	m.between()
 	m.awaitVolume(t, id, "available")
 	m.attach(t, id, device)
@@ -139,7 +130,7 @@ func (m *machine) plug(t *testing.T, device string, in ec2.CreateVolumeInput) st
 
 func (m *machine) attach(t *testing.T, id, device string) {
 	t.Helper()
-	must(m.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &id, InstanceId: &m.id, Device: &device}))(t)
+	testutil.MustGet(m.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &id, InstanceId: &m.id, Device: &device}))(t)
 	m.between()
 	m.awaitVolume(t, id, "attached")
 	m.sees(t, "[ -b "+node(id)+" ] && echo there", "there")
@@ -147,7 +138,7 @@ func (m *machine) attach(t *testing.T, id, device string) {
 
 func (m *machine) detach(t *testing.T, id string) {
 	t.Helper()
-	must(m.DetachVolume(t.Context(), &ec2.DetachVolumeInput{VolumeId: &id}))(t)
+	testutil.MustGet(m.DetachVolume(t.Context(), &ec2.DetachVolumeInput{VolumeId: &id}))(t)
 	m.between()
 	m.awaitVolume(t, id, "available")
 	m.sees(t, "[ -L "+node(id)+" ] || echo gone", "gone")
@@ -156,7 +147,7 @@ func (m *machine) detach(t *testing.T, id string) {
 func (m *machine) snapshot(t *testing.T, volume string) string {
 	t.Helper()
 	defer m.between()
-	return *must(m.CreateSnapshot(t.Context(), &ec2.CreateSnapshotInput{VolumeId: &volume}))(t).SnapshotId
+	return *testutil.MustGet(m.CreateSnapshot(t.Context(), &ec2.CreateSnapshotInput{VolumeId: &volume}))(t).SnapshotId
 }
 
 // sees waits until a command in the guest prints want.

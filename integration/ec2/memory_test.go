@@ -19,6 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // killWhen kills the server as soon as a file exists in its folder of machines, or done is true, and starts it again.
@@ -31,13 +33,13 @@ func (c *cloud) killWhen(t *testing.T, pattern string, done func() bool) {
 	}
 	time.Sleep(*killLater)
 	c.Kill()
-	must(0, c.Start())(t)
+	testutil.MustGet(0, c.Start())(t)
 }
 
 var killLater = flag.Duration("memory.kill", 300*time.Millisecond, "how long after a save or restore has begun the server is killed")
 
 func (c *cloud) files(t *testing.T, pattern string) []string {
-	return must(filepath.Glob(filepath.Join(c.Data[0], "machines", pattern)))(t)
+	return testutil.MustGet(filepath.Glob(filepath.Join(c.Data[0], "machines", pattern)))(t)
 }
 
 func (m *machine) is(t *testing.T, state types.InstanceStateName) func() bool {
@@ -61,7 +63,7 @@ func TestHibernation(t *testing.T) {
 	stop, start := &ec2.StopInstancesInput{InstanceIds: []string{m.id}, Hibernate: new(true)}, &ec2.StartInstancesInput{InstanceIds: []string{m.id}}
 
 	m.do(t, "date -s @$(($(date +%s) - 3600))") // as if it slept for an hour
-	must(m.StopInstances(ctx, stop))(t)
+	testutil.MustGet(m.StopInstances(ctx, stop))(t)
 	m.killWhen(t, "instances/*/memory", func() bool {
 		info, err := os.Stat(filepath.Join(m.Data[0], "machines", "instances", m.id, "memory.new"))
 		return err == nil && info.Size() > 8<<20
@@ -81,7 +83,7 @@ func TestHibernation(t *testing.T) {
 	}
 	m.awaitSnapshot(t, m.snapshot(t, volume)) // which gives the volume another file
 	<-noticed
-	must(m.StartInstances(ctx, start))(t)
+	testutil.MustGet(m.StartInstances(ctx, start))(t)
 	becomes(t, "the machine is on", "true", func() string {
 		return fmt.Sprint(slices.Contains(list("virsh", "-c", m.virsh, "list", "--name"), m.id))
 	})
@@ -92,17 +94,17 @@ func TestHibernation(t *testing.T) {
 	}
 	becomes(t, "the guest knows the time", "true", func() string {
 		now := time.Now().Unix()
-		return fmt.Sprint(must(strconv.ParseInt(m.do(t, "date +%s"), 10, 64))(t) >= now-clockSlack)
+		return fmt.Sprint(testutil.MustGet(strconv.ParseInt(m.do(t, "date +%s"), 10, 64))(t) >= now-clockSlack)
 	})
 	m.detach(t, volume)
 	m.do(t, "sync")
 
-	must(m.StopInstances(ctx, stop))(t)
+	testutil.MustGet(m.StopInstances(ctx, stop))(t)
 	m.await(t, m.id, "stopped", 3*boot)
-	f := must(os.OpenFile(m.files(t, "instances/*/memory")[0], os.O_WRONLY, 0))(t)
-	must(f.WriteAt([]byte("damage"), must(f.Stat())(t).Size()/2))(t)
-	must(0, f.Close())(t)
-	must(m.StartInstances(ctx, start))(t)
+	f := testutil.MustGet(os.OpenFile(m.files(t, "instances/*/memory")[0], os.O_WRONLY, 0))(t)
+	testutil.MustGet(f.WriteAt([]byte("damage"), testutil.MustGet(f.Stat())(t).Size()/2))(t)
+	testutil.MustGet(0, f.Close())(t)
+	testutil.MustGet(m.StartInstances(ctx, start))(t)
 	m.login(t)
 	m.sees(t, "ls /tmp; cat /root/note", "disk")
 }
@@ -111,8 +113,8 @@ func TestHibernation(t *testing.T) {
 func (m *machine) showsText(t *testing.T) {
 	m.do(t, `printf '\033[42m\033[2J' >/dev/tty0`)
 	becomes(t, "the display is green", "true", func() string {
-		out := must(m.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &m.id, WakeUp: new(true)}))(t)
-		r, g, b, _ := must(jpeg.Decode(base64.NewDecoder(base64.StdEncoding, strings.NewReader(*out.ImageData))))(t).At(300, 300).RGBA()
+		out := testutil.MustGet(m.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &m.id, WakeUp: new(true)}))(t)
+		r, g, b, _ := testutil.MustGet(jpeg.Decode(base64.NewDecoder(base64.StdEncoding, strings.NewReader(*out.ImageData))))(t).At(300, 300).RGBA()
 		return fmt.Sprint(g > 4*(r+b))
 	})
 }
@@ -130,8 +132,8 @@ func (m *machine) launchCopy(t *testing.T, image string) time.Duration {
 	m.between()
 	m.await(t, m.id, "running", 3*boot)
 	said := func() []byte {
-		out := must(m.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &m.id}))(t)
-		return must(base64.StdEncoding.DecodeString(aws.ToString(out.Output)))(t)
+		out := testutil.MustGet(m.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &m.id}))(t)
+		return testutil.MustGet(base64.StdEncoding.DecodeString(aws.ToString(out.Output)))(t)
 	}
 	for time.Since(began) < 3*boot && !bytes.Contains(said(), []byte(": ready")) { // a login that comes too early loses seconds
 		time.Sleep(30 * time.Millisecond)
@@ -153,7 +155,7 @@ func (m *machine) isOwn(t *testing.T, seen map[string]bool) {
 	before := time.Now().Unix()
 	got := strings.Fields(m.do(t, "set -e; "+assetTag+`; date +%s; cat /etc/machine-id /proc/sys/kernel/random/boot_id /sys/class/net/eth0/address
 hostname; ls /dev/disk/by-id; head -c 12 /dev/urandom | base64; for k in /etc/dropbear/*_key; do base64 -w0 $k; echo; done`))
-	if clock := must(strconv.ParseInt(got[1], 10, 64))(t); got[0] != "aureole-warm" || len(got) < 9 || clock < before-clockSlack {
+	if clock := testutil.MustGet(strconv.ParseInt(got[1], 10, 64))(t); got[0] != "aureole-warm" || len(got) < 9 || clock < before-clockSlack {
 		t.Errorf("at %d the guest has %q", before, got)
 	}
 	for _, value := range got[2:] {
@@ -170,10 +172,10 @@ const clockSlack = 10 // seconds
 func TestWarmImage(t *testing.T) {
 	m, ctx := &machine{cloud: guests(t), between: func() {}}, t.Context()
 	m.key, m.group = m.keyAndGroup(t, "disks")
-	must(m.EnableFastLaunch(ctx, &ec2.EnableFastLaunchInput{ImageId: &m.image}))(t)
+	testutil.MustGet(m.EnableFastLaunch(ctx, &ec2.EnableFastLaunchInput{ImageId: &m.image}))(t)
 	m.killWhen(t, "warm/*/*/console.log", func() bool { return false })
-	must(m.CLI("image", "warm", m.image))(t)
-	if got := must(m.DescribeFastLaunchImages(ctx, nil))(t).FastLaunchImages; len(got) != 1 || got[0].State != "enabled" {
+	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
+	if got := testutil.MustGet(m.DescribeFastLaunchImages(ctx, nil))(t).FastLaunchImages; len(got) != 1 || got[0].State != "enabled" {
 		t.Fatalf("%+v", got)
 	}
 	seen := map[string]bool{}
@@ -181,7 +183,7 @@ func TestWarmImage(t *testing.T) {
 		m.launchCopy(t, m.image)
 		m.isOwn(t, seen)
 	}
-	must(m.DisableFastLaunch(ctx, &ec2.DisableFastLaunchInput{ImageId: &m.image}))(t)
+	testutil.MustGet(m.DisableFastLaunch(ctx, &ec2.DisableFastLaunchInput{ImageId: &m.image}))(t)
 	becomes(t, "the warm images", "[]", func() string { return fmt.Sprint(m.files(t, "warm/*")) })
 	m.sees(t, assetTag, "aureole-warm") // it lives on
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestPacker: Packer's amazon-ebs builder finds the image, makes a key and a group, launches a guest, logs in and stops it. Its template
@@ -40,7 +41,7 @@ func TestPacker(t *testing.T) {
 		t.Errorf("left: %+v, %v", groups, err)
 	}
 	named := []types.Filter{{Name: aws.String("name"), Values: []string{"made by packer"}}}
-	c.image = *must(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId
+	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId
 	c.machine(t)
 }
 
@@ -55,7 +56,7 @@ printf '\0'; read -r mode size name; printf '\0'; dd bs=1 count=$size of=/tmp/$n
 END
 chmod +x /bin/scp
 `
-	template := must(json.Marshal(map[string][]map[string]any{
+	template := testutil.MustGet(json.Marshal(map[string][]map[string]any{
 		"builders": {{"type": "amazon-ebs", "region": c.Region, "custom_endpoint_ec2": c.Endpoint,
 			"source_ami": c.image, "instance_type": "t3.nano", "ssh_username": "root", "ami_name": "made by packer", "user_data": scp}},
 		"provisioners": {{"type": "shell", "start_retry_timeout": "1m", "inline": []string{"echo baked >/root/proof"}}},
@@ -63,6 +64,6 @@ chmod +x /bin/scp
 	harness.Run(t, harness.Command{Path: harness.Tool(t, "packer"), Args: []string{"build", "-color=false", "-"},
 		Env: append(c.AWSEnv(), "CHECKPOINT_DISABLE=1"), Stdin: string(template), Timeout: 10 * time.Minute})
 	named := []types.Filter{{Name: aws.String("name"), Values: []string{"made by packer"}}}
-	c.image = *must(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId
+	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId
 	c.machine(t).sees(t, "cat /root/proof", "baked")
 }

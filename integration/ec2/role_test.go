@@ -12,6 +12,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
@@ -20,16 +21,16 @@ import (
 func TestCredentialsOfRole(t *testing.T) {
 	c, ctx, name := guests(t, "--role-rotation", "200ms"), t.Context(), aws.String("web")
 	roles := iam.New(iam.Options{Region: c.Region, BaseEndpoint: &c.Endpoint, Credentials: c.Client.Options().Credentials})
-	must(roles.CreateRole(ctx, &iam.CreateRoleInput{RoleName: name, AssumeRolePolicyDocument: aws.String(
+	testutil.MustGet(roles.CreateRole(ctx, &iam.CreateRoleInput{RoleName: name, AssumeRolePolicyDocument: aws.String(
 		`{"Statement":{"Effect":"Allow","Principal":{"Service":"ec2.amazonaws.com"},"Action":"sts:AssumeRole"}}`)}))(t)
-	must(roles.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: name, PolicyName: name, PolicyDocument: aws.String(
+	testutil.MustGet(roles.PutRolePolicy(ctx, &iam.PutRolePolicyInput{RoleName: name, PolicyName: name, PolicyDocument: aws.String(
 		`{"Statement":{"Effect":"Allow","Action":"s3:ListBucket","Resource":"arn:aws:s3:::mine","Condition":{"NumericEquals":{"ec2:RoleDelivery":"2.0"}}}}`)}))(t)
-	must(roles.CreateInstanceProfile(ctx, &iam.CreateInstanceProfileInput{InstanceProfileName: name}))(t)
-	must(roles.AddRoleToInstanceProfile(ctx, &iam.AddRoleToInstanceProfileInput{InstanceProfileName: name, RoleName: name}))(t)
+	testutil.MustGet(roles.CreateInstanceProfile(ctx, &iam.CreateInstanceProfileInput{InstanceProfileName: name}))(t)
+	testutil.MustGet(roles.AddRoleToInstanceProfile(ctx, &iam.AddRoleToInstanceProfileInput{InstanceProfileName: name, RoleName: name}))(t)
 	want := func(who wire.Target, method, path, code string) {
 		t.Helper()
 		who.Endpoint, who.Region = c.Endpoint, c.Region
-		if r := must(who.Do(&wire.Request{Method: method, Path: path}))(t); r.Code() != code {
+		if r := testutil.MustGet(who.Do(&wire.Request{Method: method, Path: path}))(t); r.Code() != code {
 			t.Errorf("%s %s: %d %s, want %q", method, path, r.Status, r.Body, code)
 		}
 	}

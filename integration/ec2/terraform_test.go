@@ -11,6 +11,7 @@ import (
 	"golang.org/x/crypto/ssh"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // Terraform's provider makes a real guest, which ssh reaches; opens a port of it while it runs; gives it another type, over which
@@ -79,8 +80,8 @@ func TestTerraformDisks(t *testing.T) {
 	tf.Vars["size"] = 3
 	tf.Apply("0 added, 2 changed, 0 destroyed")
 	tf.Destroy()
-	snapshots := must(c.DescribeSnapshots(t.Context(), nil))(t).Snapshots // one is the disk of the tiny image
-	if volumes := must(c.volumes(t.Context()))(t); len(volumes) != 0 || len(snapshots) != 1 {
+	snapshots := testutil.MustGet(c.DescribeSnapshots(t.Context(), nil))(t).Snapshots // one is the disk of the tiny image
+	if volumes := testutil.MustGet(c.volumes(t.Context()))(t); len(volumes) != 0 || len(snapshots) != 1 {
 		t.Errorf("after destroy there are %d volumes and %d snapshots", len(volumes), len(snapshots))
 	}
 }

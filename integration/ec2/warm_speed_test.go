@@ -13,6 +13,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -26,11 +28,11 @@ func TestWarmSpeed(t *testing.T) {
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	var cold, warm []time.Duration
 	for range *warmRounds {
-		must(m.CLI("image", "warm", m.image))(t)
+		testutil.MustGet(m.CLI("image", "warm", m.image))(t)
 		warm = append(warm, m.launchCopy(t, m.image).Round(time.Millisecond))
 		m.sees(t, assetTag, "aureole-warm")
 		m.endAll(t)
-		must(m.DisableFastLaunch(t.Context(), &ec2.DisableFastLaunchInput{ImageId: &m.image}))(t)
+		testutil.MustGet(m.DisableFastLaunch(t.Context(), &ec2.DisableFastLaunchInput{ImageId: &m.image}))(t)
 		cold = append(cold, m.launchCopy(t, m.image).Round(time.Millisecond))
 		m.sees(t, assetTag, m.id)
 		m.endAll(t)
@@ -47,17 +49,17 @@ func TestWarmSpeed(t *testing.T) {
 func TestWarmCopies(t *testing.T) {
 	m := &machine{cloud: guests(t, "--vcpu-overcommit", "200", "--host-memory", "1TiB"), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")
-	must(m.CLI("image", "warm", m.image))(t)
+	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
 	seen, private := map[string]bool{}, 0
 	for range *warmCopies {
 		m.launchCopy(t, m.image)
 		m.isOwn(t, seen)
 	}
 	for _, id := range m.machines() {
-		pid := strings.TrimSpace(string(must(os.ReadFile("/run/libvirt/qemu/" + id + ".pid"))(t)))
-		for line := range strings.Lines(string(must(os.ReadFile("/proc/" + pid + "/smaps_rollup"))(t))) {
+		pid := strings.TrimSpace(string(testutil.MustGet(os.ReadFile("/run/libvirt/qemu/" + id + ".pid"))(t)))
+		for line := range strings.Lines(string(testutil.MustGet(os.ReadFile("/proc/" + pid + "/smaps_rollup"))(t))) {
 			if strings.HasPrefix(line, "Private_") {
-				private += must(strconv.Atoi(strings.Fields(line)[1]))(t) << 10
+				private += testutil.MustGet(strconv.Atoi(strings.Fields(line)[1]))(t) << 10
 			}
 		}
 	}
@@ -71,7 +73,7 @@ func TestWarmCopies(t *testing.T) {
 func TestWarmAgain(t *testing.T) {
 	m, ctx, seen := &machine{cloud: guests(t), between: func() {}}, t.Context(), map[string]bool{}
 	m.key, m.group = m.keyAndGroup(t, "disks")
-	must(m.CLI("image", "warm", m.image))(t)
+	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
 	m.launchCopy(t, m.image)
 	m.isOwn(t, seen)
 	volume := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(1)})
@@ -79,9 +81,9 @@ func TestWarmAgain(t *testing.T) {
 	m.detach(t, volume)
 
 	m.do(t, "echo kept >/root/note; sync")
-	image := *must(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: new("of a copy"), NoReboot: new(true)}))(t).ImageId
+	image := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: new("of a copy"), NoReboot: new(true)}))(t).ImageId
 	m.awaitImage(t, image)
-	must(m.CLI("image", "warm", image))(t)
+	testutil.MustGet(m.CLI("image", "warm", image))(t)
 	m.launchCopy(t, image)
 	m.isOwn(t, seen)
 	m.sees(t, "cat /root/note", "kept")
@@ -94,15 +96,15 @@ func TestWarmAgain(t *testing.T) {
 func TestWarmDamage(t *testing.T) {
 	m := &machine{cloud: guests(t), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")
-	must(m.CLI("image", "warm", m.image))(t)
-	f := must(os.OpenFile(m.files(t, "warm/*/*/memory")[0], os.O_WRONLY, 0))(t)
-	must(f.WriteAt([]byte("damage"), 300<<20))(t)
-	must(0, f.Close())(t)
+	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
+	f := testutil.MustGet(os.OpenFile(m.files(t, "warm/*/*/memory")[0], os.O_WRONLY, 0))(t)
+	testutil.MustGet(f.WriteAt([]byte("damage"), 300<<20))(t)
+	testutil.MustGet(0, f.Close())(t)
 	m.launchCopy(t, m.image)
 	m.sees(t, assetTag, m.id)
 	becomes(t, "the warm images", "1", func() string { return strconv.Itoa(len(m.files(t, "warm/*/*/state"))) })
 	m.Kill()
-	must(0, m.Start())(t)
+	testutil.MustGet(0, m.Start())(t)
 	m.launchCopy(t, m.image)
 	m.isOwn(t, map[string]bool{})
 }

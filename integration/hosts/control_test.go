@@ -11,12 +11,14 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // checks returns the status checks of an instance and the codes of its events.
 func (g *guest) checks(t testing.TB) string {
 	out, err := g.region.ec2.DescribeInstanceStatus(t.Context(), &ec2.DescribeInstanceStatusInput{InstanceIds: []string{g.id}, IncludeAllInstances: new(true)})
-	must(t, err)
+	testutil.Must(t, err)
 	s := out.InstanceStatuses[0]
 	text := fmt.Sprint(s.InstanceState.Name, " ", s.SystemStatus.Status)
 	for _, e := range s.Events {
@@ -28,10 +30,10 @@ func (g *guest) checks(t testing.TB) string {
 // readiness returns what /readyz says.
 func (h *host) readiness(t testing.TB) string {
 	resp, err := http.Get(h.Admin + "/readyz")
-	must(t, err)
+	testutil.Must(t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	must(t, err)
+	testutil.Must(t, err)
 	return string(text)
 }
 
@@ -67,7 +69,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	table := func(t testing.TB) string { return r.cluster(t, "status") }
 
 	_, err := r.ec2.CreatePlacementGroup(ctx, &ec2.CreatePlacementGroupInput{GroupName: new("apart"), Strategy: types.PlacementStrategySpread})
-	must(t, err)
+	testutil.Must(t, err)
 	apart := func(in *ec2.RunInstancesInput) { in.Placement = &types.Placement{GroupName: new("apart")} }
 	on := map[*host]*guest{}
 	for range 3 {
@@ -88,7 +90,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	awaitText(t, on[a].id+" stays on "+a.name+": no other host fits", table)
 	awaitText(t, "system-maintenance", on[a].checks)
 	_, err = r.ec2.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{on[b].id}})
-	must(t, err)
+	testutil.Must(t, err)
 	a.awaitEmpty(t)
 	public := on[a].public
 	if on[a].await(t, "running"); r.hostOf(t, on[a].id) != b || on[a].public != public {
@@ -98,7 +100,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	// A start changes the host if it has to.
 	r.cluster(t, "promote", a.name)
 	_, err = r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{on[b].id}})
-	must(t, err)
+	testutil.Must(t, err)
 	if on[b].await(t, "running"); r.hostOf(t, on[b].id) != a {
 		t.Fatalf("after the start:\n%s", table(t))
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -23,7 +25,7 @@ var (
 
 // hang stops the server and the keeper of its fence, as a starved machine would.
 func (h *host) hang(t testing.TB) {
-	must(t, h.Signal(syscall.SIGSTOP))
+	testutil.Must(t, h.Signal(syscall.SIGSTOP))
 	h.run(t, "sh", "-c", `kill -STOP $(pgrep --ns $$ --nslist uts -f 'exe fence$')`)
 	h.hung = true
 	h.region.ec2 = h.region.alive().client()
@@ -170,7 +172,7 @@ func TestDeaths(t *testing.T) {
 	w.sh(t, "until [ -s /var/lib/aureole/instance-id ]; do sleep 0.3; done; sync") // the end of its first boot
 	w.begin(t)
 	shot, err := r.ec2.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &w.plain.id}) // through another member
-	must(t, err)
+	testutil.Must(t, err)
 	if picture, _ := base64.StdEncoding.DecodeString(*shot.ImageData); !bytes.HasPrefix(picture, []byte("\xff\xd8")) {
 		t.Error("the screenshot is no JPEG")
 	}

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var ownDisks = flag.Bool("hosts.disks", false, "give each host a file system that loses unsynced writes at a power cut; needs loop devices")
@@ -38,7 +40,7 @@ func (h *host) syncDisk(t testing.TB) { h.onDisk(t, `sync -f $dir`) }
 
 func (h *host) removeDisk(t testing.TB) {
 	h.onDisk(t, unmountDisk+`umount -l $dir.disk; rmdir $dir.disk`)
-	must(t, os.RemoveAll(h.dir))
+	testutil.Must(t, os.RemoveAll(h.dir))
 }
 
 // dropUnsynced shuts the file system down without writing its journal or data, as xfstests does, and mounts it again.
@@ -49,8 +51,8 @@ func (h *host) dropUnsynced(t testing.TB) {
 	const shutdown, noLogFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN
 	h.onDisk(t, `mountpoint $dir; echo lost >$dir/unsynced`)
 	dir, err := os.Open(h.dir)
-	must(t, err)
-	must(t, errors.Join(unix.IoctlSetPointerInt(int(dir.Fd()), shutdown, noLogFlush), dir.Close()))
+	testutil.Must(t, err)
+	testutil.Must(t, errors.Join(unix.IoctlSetPointerInt(int(dir.Fd()), shutdown, noLogFlush), dir.Close()))
 	h.onDisk(t, unmountDisk)
 	eventually(t, "the disk of "+h.name+" is free", func() error {
 		if used := h.onDisk(t, `losetup -j $image`); used != "" {

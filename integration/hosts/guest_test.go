@@ -14,6 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 	"golang.org/x/crypto/ssh"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // guest is an instance of the tiny image.
@@ -24,15 +26,15 @@ type guest struct {
 
 func (r *region) allowSSH(t testing.TB) {
 	key, err := r.ec2.CreateKeyPair(t.Context(), &ec2.CreateKeyPairInput{KeyName: new("test"), KeyType: types.KeyTypeEd25519})
-	must(t, err)
+	testutil.Must(t, err)
 	r.key, err = ssh.ParsePrivateKey([]byte(*key.KeyMaterial))
-	must(t, err)
+	testutil.Must(t, err)
 	group, err := r.ec2.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{GroupName: new("ssh"), Description: new("ssh")})
-	must(t, err)
+	testutil.Must(t, err)
 	r.group = *group.GroupId
 	_, err = r.ec2.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{
 		GroupId: group.GroupId, IpProtocol: new("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(80), CidrIp: new("0.0.0.0/0")})
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 // input returns the request for one instance. Unless change chooses a network or groups, it lets ssh in.
@@ -51,7 +53,7 @@ func (r *region) input(change func(*ec2.RunInstancesInput)) *ec2.RunInstancesInp
 func (r *region) launch(t testing.TB, change func(*ec2.RunInstancesInput)) *guest {
 	t.Helper()
 	out, err := r.ec2.RunInstances(t.Context(), r.input(change))
-	must(t, err)
+	testutil.Must(t, err)
 	g := &guest{region: r, id: *out.Instances[0].InstanceId}
 	g.describe(t)
 	return g
@@ -73,7 +75,7 @@ func (r *region) launchOn(t testing.TB, n int, change func(*ec2.RunInstancesInpu
 func (g *guest) describe(t testing.TB) types.Instance {
 	t.Helper()
 	out, err := g.region.ec2.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{InstanceIds: []string{g.id}})
-	must(t, err)
+	testutil.Must(t, err)
 	i := out.Reservations[0].Instances[0]
 	g.private, g.public, g.zone = aws.ToString(i.PrivateIpAddress), aws.ToString(i.PublicIpAddress), *i.Placement.AvailabilityZone
 	return i
@@ -126,7 +128,7 @@ func (g *guest) sh(t testing.TB, command string) string {
 	defer client.Close()
 	defer time.AfterFunc(*patience, func() { client.Close() }).Stop()
 	session, err := client.NewSession()
-	must(t, err)
+	testutil.Must(t, err)
 	out, err := session.CombinedOutput(command)
 	if err != nil {
 		t.Fatalf("%s in %s: %v: %s", command, g.id, err, out)
@@ -154,11 +156,11 @@ func wantRefusal(t testing.TB, err error, want string) {
 // consoleOutput returns what GetConsoleOutput answers.
 func (g *guest) consoleOutput(t testing.TB) string {
 	out, err := g.region.ec2.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &g.id, Latest: new(true)})
-	if must(t, err); out.Output == nil {
+	if testutil.Must(t, err); out.Output == nil {
 		return ""
 	}
 	text, err := base64.StdEncoding.DecodeString(*out.Output)
-	must(t, err)
+	testutil.Must(t, err)
 	return string(text)
 }
 

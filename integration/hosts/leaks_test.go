@@ -11,6 +11,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // clean brings all hosts back, ends all instances and volumes, and fails if anything of them is left.
@@ -30,7 +32,7 @@ func (r *region) clean(t testing.TB) {
 		}
 	}
 	out, err := r.ec2.DescribeInstances(ctx, &ec2.DescribeInstancesInput{})
-	must(t, err)
+	testutil.Must(t, err)
 	var ids []string
 	for _, res := range out.Reservations {
 		for _, i := range res.Instances {
@@ -39,11 +41,11 @@ func (r *region) clean(t testing.TB) {
 	}
 	for some := range slices.Chunk(ids, 500) {
 		_, err := r.ec2.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: some, SkipOsShutdown: new(true)})
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	eventually(t, "volumes are deleted", func() error {
 		out, err := r.ec2.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{})
-		must(t, err)
+		testutil.Must(t, err)
 		for _, v := range out.Volumes {
 			if err = fmt.Errorf("%s is %s", *v.VolumeId, v.State); v.State == types.VolumeStateAvailable || v.State == types.VolumeStateError {
 				_, derr := r.ec2.DeleteVolume(ctx, &ec2.DeleteVolumeInput{VolumeId: v.VolumeId})
@@ -60,7 +62,7 @@ func (r *region) clean(t testing.TB) {
 			}
 			return nil
 		})
-		must(t, h.Damage())
+		testutil.Must(t, h.Damage())
 	}
 }
 

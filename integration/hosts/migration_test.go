@@ -16,6 +16,8 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var moveKills = flag.Int("hosts.move-kills", 0, "how many further migrations TestMigration makes, each with a kill of a server")
@@ -31,16 +33,16 @@ type counter struct {
 func (g *guest) count(t testing.TB, volumes ...*volume) *counter {
 	client := g.dial(t)
 	session, err := client.NewSession()
-	must(t, err)
+	testutil.Must(t, err)
 	out, err := session.StdoutPipe()
-	must(t, err)
+	testutil.Must(t, err)
 	var said strings.Builder
 	session.Stderr = &said
 	script := `set -e; n=0; until [ -e /tmp/end ]; do n=$((n+1));`
 	for _, v := range volumes {
 		script += ` echo $n | dd bs=32k seek=$((128+n)) conv=sync oflag=direct status=none of=` + v.device() + ";"
 	}
-	must(t, session.Start(script+` printf '%16383d\n' $n; usleep 50000; done`))
+	testutil.Must(t, session.Start(script+` printf '%16383d\n' $n; usleep 50000; done`))
 	return newCounter(t, io.MultiReader(out, sessionEnd(func() error {
 		if err := session.Wait(); err != nil {
 			client.Close()
@@ -65,7 +67,7 @@ echo $n >/tmp/sent
 END
 chmod +x cgi-bin/lines; httpd -p 80`)
 	answer, err := http.Get("http://" + g.public + "/cgi-bin/lines")
-	must(t, err)
+	testutil.Must(t, err)
 	return newCounter(t, answer.Body, answer.Body)
 }
 
@@ -114,7 +116,7 @@ func (c *counter) verify(t testing.TB, g *guest, volumes ...*volume) {
 	t.Helper()
 	g.sh(t, "touch /tmp/end")
 	<-c.ended
-	must(t, c.err)
+	testutil.Must(t, c.err)
 	c.onDisk(t, g, volumes...)
 }
 
@@ -170,17 +172,17 @@ func TestMigration(t *testing.T) {
 	}
 	c.verify(t, g, plain, mirrored)
 	<-download.ended
-	if must(t, download.err); g.sh(t, "cat /tmp/sent") != fmt.Sprint(download.last.Load()) {
+	if testutil.Must(t, download.err); g.sh(t, "cat /tmp/sent") != fmt.Sprint(download.last.Load()) {
 		t.Fatalf("the download has ended early, after %d lines", download.last.Load())
 	}
 
 	from := r.hostOf(t, g.id)
 	_, err := r.ec2.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{g.id}, Hibernate: new(true)})
-	must(t, err)
+	testutil.Must(t, err)
 	g.await(t, "stopped")
 	r.cluster(t, "cordon", from.name)
 	_, err = r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{g.id}})
-	must(t, err)
+	testutil.Must(t, err)
 	if c.verify(t, g, plain, mirrored); r.hostOf(t, g.id) == from {
 		t.Fatal("the instance has started on a cordoned host")
 	}
@@ -199,7 +201,7 @@ func TestMigration(t *testing.T) {
 	wantRefusal(t, err, "must be detached")
 	loose.detach(t)
 	_, err = r.ec2.CreateTags(ctx, tag)
-	must(t, err)
+	testutil.Must(t, err)
 	loose.awaitCopies(t, 2)
 }
 

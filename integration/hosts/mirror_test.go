@@ -12,13 +12,15 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var takeovers = flag.Int("hosts.takeovers", 3, "how many deaths TestStaleMirrorIsNotStarted ends with")
 
 func (v *volume) status(t testing.TB) string {
 	out, err := v.region.ec2.DescribeVolumeStatus(t.Context(), &ec2.DescribeVolumeStatusInput{VolumeIds: []string{v.id}})
-	must(t, err)
+	testutil.Must(t, err)
 	text := string(out.VolumeStatuses[0].VolumeStatus.Status)
 	for _, d := range out.VolumeStatuses[0].VolumeStatus.Details {
 		text += " " + *d.Status
@@ -31,10 +33,10 @@ const inSync = "ok passed completed in-sync"
 func (v *volume) snapshot(t testing.TB) *string {
 	t.Helper()
 	made, err := v.region.ec2.CreateSnapshot(t.Context(), &ec2.CreateSnapshotInput{VolumeId: &v.id})
-	must(t, err)
+	testutil.Must(t, err)
 	awaitText(t, "completed", func(t testing.TB) string {
 		out, err := v.region.ec2.DescribeSnapshots(t.Context(), &ec2.DescribeSnapshotsInput{SnapshotIds: []string{*made.SnapshotId}})
-		must(t, err)
+		testutil.Must(t, err)
 		return string(out.Snapshots[0].State)
 	})
 	return made.SnapshotId
@@ -43,10 +45,10 @@ func (v *volume) snapshot(t testing.TB) *string {
 func (v *volume) grow(t testing.TB, gib int32) {
 	t.Helper()
 	_, err := v.region.ec2.ModifyVolume(t.Context(), &ec2.ModifyVolumeInput{VolumeId: &v.id, Size: &gib})
-	must(t, err)
+	testutil.Must(t, err)
 	awaitText(t, "completed", func(t testing.TB) string {
 		out, err := v.region.ec2.DescribeVolumesModifications(t.Context(), &ec2.DescribeVolumesModificationsInput{VolumeIds: []string{v.id}})
-		must(t, err)
+		testutil.Must(t, err)
 		return string(out.VolumesModifications[0].ModificationState)
 	})
 }
@@ -155,7 +157,7 @@ func BenchmarkMirror(b *testing.B) {
 			}
 			var began, idle, ended float64
 			_, err := fmt.Sscan(g.sh(b, fmt.Sprintf("cat /proc/uptime; dd status=none count=%d %s%s; cat /proc/uptime", c.count, c.dd, v.device())), &began, &idle, &ended)
-			must(b, err)
+			testutil.Must(b, err)
 			b.ReportMetric(float64(c.count)/(ended-began), c.name+"/s,mirror="+mirrored)
 		}
 	}

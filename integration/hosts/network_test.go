@@ -29,21 +29,21 @@ type vpc struct {
 func (r *region) newVPC(t *testing.T) *vpc {
 	ctx := t.Context()
 	made, err := r.ec2.CreateVpc(ctx, &ec2.CreateVpcInput{CidrBlock: new("10.9.0.0/16")})
-	must(t, err)
+	testutil.Must(t, err)
 	id := made.Vpc.VpcId
 	subnet, err := r.ec2.CreateSubnet(ctx, &ec2.CreateSubnetInput{VpcId: id, CidrBlock: new("10.9.1.0/24")})
-	must(t, err)
+	testutil.Must(t, err)
 	gateway, err := r.ec2.CreateInternetGateway(ctx, &ec2.CreateInternetGatewayInput{})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = r.ec2.AttachInternetGateway(ctx, &ec2.AttachInternetGatewayInput{VpcId: id, InternetGatewayId: gateway.InternetGateway.InternetGatewayId})
-	must(t, err)
+	testutil.Must(t, err)
 	tables, err := r.ec2.DescribeRouteTables(ctx, &ec2.DescribeRouteTablesInput{Filters: []types.Filter{{Name: new("vpc-id"), Values: []string{*id}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = r.ec2.CreateRoute(ctx, &ec2.CreateRouteInput{RouteTableId: tables.RouteTables[0].RouteTableId,
 		DestinationCidrBlock: new("0.0.0.0/0"), GatewayId: gateway.InternetGateway.InternetGatewayId})
-	must(t, err)
+	testutil.Must(t, err)
 	group, err := r.ec2.CreateSecurityGroup(ctx, &ec2.CreateSecurityGroupInput{VpcId: id, GroupName: new("g"), Description: new("g")})
-	must(t, err)
+	testutil.Must(t, err)
 	t.Cleanup(func() {
 		if !t.Failed() {
 			r.deleteVPC(t, id, gateway.InternetGateway.InternetGatewayId, subnet.Subnet.SubnetId, group.GroupId)
@@ -73,7 +73,7 @@ func (r *region) deleteVPC(t *testing.T, id, gateway, subnet, group *string) {
 
 func (v *vpc) allow(t *testing.T, rules ...types.IpPermission) {
 	_, err := v.region.ec2.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{GroupId: &v.group, IpPermissions: rules})
-	must(t, err)
+	testutil.Must(t, err)
 }
 
 func (v *vpc) launchOn(t *testing.T, host int, address string) *guest {
@@ -96,7 +96,7 @@ func (g *guest) prints(t *testing.T) func(command, want string) {
 		defer time.AfterFunc(*patience, func() { client.Close() }).Stop()
 		eventually(t, command, func() error {
 			session, err := client.NewSession()
-			must(t, err)
+			testutil.Must(t, err)
 			if out, _ := session.CombinedOutput(command); !strings.Contains(string(out), want) {
 				return fmt.Errorf("it prints %q, without %q", out, want)
 			}
@@ -147,18 +147,18 @@ func TestOneVPC(t *testing.T) {
 
 	// An ACL closes the subnet to ping on all hosts, but not within itself.
 	acls, err := r.ec2.DescribeNetworkAcls(t.Context(), &ec2.DescribeNetworkAclsInput{Filters: []types.Filter{{Name: new("vpc-id"), Values: []string{one.id}}}})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = r.ec2.CreateNetworkAclEntry(t.Context(), &ec2.CreateNetworkAclEntryInput{NetworkAclId: acls.NetworkAcls[0].NetworkAclId,
 		RuleNumber: aws.Int32(50), Egress: new(false), RuleAction: types.RuleActionDeny, CidrBlock: new("0.0.0.0/0"),
 		Protocol: new("1"), IcmpTypeCode: &types.IcmpTypeCode{Type: aws.Int32(8), Code: aws.Int32(-1)}})
-	must(t, err)
+	testutil.Must(t, err)
 	inTwin("(ping -c 1 -W 1 "+client.public+" & ping -c 1 -W 1 "+server.public+") | grep -c '100% packet loss'", "2")
 	inClient("ping -c 1 -W 2 10.9.1.20", " 0% packet loss")
 
 	r.moveElasticIP(t, client, server, twin)
 
 	_, err = r.ec2.TerminateInstances(t.Context(), &ec2.TerminateInstancesInput{InstanceIds: []string{server.id}, SkipOsShutdown: new(true)})
-	must(t, err)
+	testutil.Must(t, err)
 	eventually(t, "the client's host forgets the server", func() error {
 		left := one.inside(t, r.hosts[0], "ip route; ip neigh; bridge fdb; nft list ruleset")
 		if strings.Contains(left, server.private) || strings.Contains(left, r.hosts[1].ip) {
@@ -171,20 +171,20 @@ func TestOneVPC(t *testing.T) {
 // moveElasticIP gives one address to each guest in turn. Each listens at a port of its own, which tells who answers.
 func (r *region) moveElasticIP(t *testing.T, guests ...*guest) {
 	address, err := r.ec2.AllocateAddress(t.Context(), &ec2.AllocateAddressInput{})
-	must(t, err)
+	testutil.Must(t, err)
 	for k, g := range guests {
 		port := int32(8000 + k)
 		g.sh(t, fmt.Sprint("httpd -p ", port))
 		_, err := r.ec2.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{
 			GroupId: g.describe(t).SecurityGroups[0].GroupId, IpProtocol: new("tcp"), FromPort: &port, ToPort: &port, CidrIp: new("0.0.0.0/0")})
-		must(t, err)
+		testutil.Must(t, err)
 		began := time.Now()
 		_, err = r.ec2.AssociateAddress(t.Context(), &ec2.AssociateAddressInput{AllocationId: address.AllocationId, InstanceId: &g.id, AllowReassociation: new(true)})
-		must(t, err)
+		testutil.Must(t, err)
 		for wait := 20 * time.Millisecond; ; wait += wait / 4 {
 			c, err := net.DialTimeout("tcp", net.JoinHostPort(*address.PublicIp, fmt.Sprint(port)), wait)
 			if err == nil {
-				must(t, c.Close())
+				testutil.Must(t, c.Close())
 				break
 			}
 			if time.Since(began) > *patience {
@@ -198,7 +198,7 @@ func (r *region) moveElasticIP(t *testing.T, guests ...*guest) {
 	moved := testutil.MustGet(r.ec2.DescribeAddresses(t.Context(),
 		&ec2.DescribeAddressesInput{AllocationIds: []string{*address.AllocationId}}))(t).Addresses[0]
 	_, err = r.ec2.DisassociateAddress(t.Context(), &ec2.DisassociateAddressInput{AssociationId: moved.AssociationId})
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = r.ec2.ReleaseAddress(t.Context(), &ec2.ReleaseAddressInput{AllocationId: address.AllocationId})
-	must(t, err)
+	testutil.Must(t, err)
 }

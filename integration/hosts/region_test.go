@@ -98,21 +98,11 @@ func importTiny(s *harness.Server) (string, error) {
 	return strings.TrimSpace(out), err
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
+// eventually is testutil.EventuallySucceeds with the timeout of -hosts.patience.
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
-	end := time.Now().Add(*patience)
-	for err := try(); err != nil; err = try() {
-		if time.Now().After(end) {
-			t.Fatalf("%s: %v", what, err)
-		}
-		time.Sleep(300 * time.Millisecond)
+	if err := testutil.Poll(*patience, try); err != nil {
+		t.Fatalf("waited %v for %q: %v", *patience, what, err)
 	}
 }
 
@@ -182,7 +172,7 @@ func (r *region) start(t testing.TB, hosts int, hypervisor string, args ...strin
 func (r *region) prepare(t testing.TB) {
 	var err error
 	r.image, err = importTiny(r.alive().Server)
-	must(t, err)
+	testutil.Must(t, err)
 	r.allowSSH(t)
 }
 
@@ -208,7 +198,7 @@ func (r *region) join(t testing.TB, hypervisor string, args ...string) *host {
 	args = append([]string{"--host-lease", lease.String(), "--election-timeout", "1s"}, args...)
 	if len(r.hosts)+len(r.stores) > 0 {
 		token, err := r.alive().Token()
-		must(t, err)
+		testutil.Must(t, err)
 		args = append(args, "--join", token)
 	}
 	return r.serve(t, hypervisor, args...)
@@ -225,7 +215,7 @@ func (r *region) serve(t testing.TB, hypervisor string, args ...string) *host {
 	args = append([]string{"--hypervisor", hypervisor, "--public-addresses", publicPool}, args...)
 	var err error
 	h.Server, err = harness.New(harness.Options{Dir: h.dir, IP: h.ip, StartWait: *patience, Launcher: h.command().Args, Args: args})
-	must(t, err)
+	testutil.Must(t, err)
 	return h
 }
 
@@ -312,11 +302,11 @@ func (h *host) revive(t testing.TB) {
 		h.cut = false
 	}
 	if h.hung {
-		must(t, h.Signal(syscall.SIGCONT))
+		testutil.Must(t, h.Signal(syscall.SIGCONT))
 		h.hung = false
 	}
 	if !h.Running() {
-		must(t, h.Start())
+		testutil.Must(t, h.Start())
 	}
 	h.region.settle(t)
 }
@@ -361,7 +351,7 @@ func (r *region) status(t testing.TB) map[string]hostStatus {
 				Host bool
 			}
 		}
-		must(t, json.Unmarshal([]byte(r.cluster(t, "status", "--json")), &s))
+		testutil.Must(t, json.Unmarshal([]byte(r.cluster(t, "status", "--json")), &s))
 		if s.Problem != "" {
 			return errors.New(s.Problem)
 		}
@@ -394,7 +384,7 @@ func (r *region) settle(t testing.TB) {
 	})
 	if !slices.ContainsFunc(r.hosts, func(h *host) bool { return !h.alive() }) {
 		_, err := r.alive().ClusterWhen(*patience, harness.Cluster.Settled)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 }
 

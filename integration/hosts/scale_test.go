@@ -22,6 +22,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 	"golang.org/x/sys/unix"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 var (
@@ -140,7 +142,7 @@ func scaleRegion(b *testing.B, stores, hosts int, flags ...string) *region {
 func cpuTime(b *testing.B, of []*host) (mean time.Duration) {
 	for _, h := range of {
 		var cpu unix.Timespec // this is the clock of clock_getcpuclockid(3)
-		must(b, unix.ClockGettime(int32(^h.PID()<<3|2), &cpu))
+		testutil.Must(b, unix.ClockGettime(int32(^h.PID()<<3|2), &cpu))
 		mean += time.Duration(cpu.Nano()) / time.Duration(len(of))
 	}
 	return mean

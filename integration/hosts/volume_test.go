@@ -11,6 +11,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/aws"
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func mirrorTag(value string) []types.TagSpecification {
@@ -29,7 +31,7 @@ func (g *guest) newVolume(t testing.TB, in ec2.CreateVolumeInput) *volume {
 		in.Size = aws.Int32(1)
 	}
 	out, err := g.region.ec2.CreateVolume(t.Context(), &in)
-	must(t, err)
+	testutil.Must(t, err)
 	v := &volume{region: g.region, id: *out.VolumeId}
 	awaitText(t, "available", v.state)
 	return v
@@ -41,7 +43,7 @@ func (v *volume) device() string {
 
 func (v *volume) state(t testing.TB) string {
 	out, err := v.region.ec2.DescribeVolumes(t.Context(), &ec2.DescribeVolumesInput{VolumeIds: []string{v.id}})
-	if must(t, err); len(out.Volumes[0].Attachments) > 0 {
+	if testutil.Must(t, err); len(out.Volumes[0].Attachments) > 0 {
 		return string(out.Volumes[0].Attachments[0].State)
 	}
 	return string(out.Volumes[0].State)
@@ -50,14 +52,14 @@ func (v *volume) state(t testing.TB) string {
 func (v *volume) attach(t testing.TB, g *guest, device string) {
 	t.Helper()
 	_, err := v.region.ec2.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &v.id, InstanceId: &g.id, Device: &device})
-	must(t, err)
+	testutil.Must(t, err)
 	awaitText(t, "attached", v.state)
 }
 
 func (v *volume) detach(t testing.TB) {
 	t.Helper()
 	_, err := v.region.ec2.DetachVolume(t.Context(), &ec2.DetachVolumeInput{VolumeId: &v.id})
-	must(t, err)
+	testutil.Must(t, err)
 	awaitText(t, "available", v.state)
 }
 

@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // A witness reports on its console, which needs no network and no server. One loop appends numbered lines to a file system that is
@@ -45,7 +47,7 @@ func (w *witness) consoleOn(h *host) string {
 func (w *witness) listen(t testing.TB) string {
 	if w.console != nil {
 		more, err := io.ReadAll(w.console)
-		must(t, err)
+		testutil.Must(t, err)
 		w.said += string(more)
 	}
 	return w.said
@@ -53,7 +55,7 @@ func (w *witness) listen(t testing.TB) string {
 
 func (w *witness) closeConsole(t testing.TB) {
 	if w.listen(t); w.console != nil {
-		must(t, w.console.Close())
+		testutil.Must(t, w.console.Close())
 		w.console = nil
 	}
 }
@@ -73,7 +75,7 @@ func (w *witness) begin(t testing.TB) {
 	w.boot = w.sh(t, bootID+"; "+fmt.Sprintf(witnessScript, n*lineSize, n))
 	w.host = w.region.hostOf(t, w.id)
 	console, err := os.Open(w.consoleOn(w.host))
-	must(t, err)
+	testutil.Must(t, err)
 	w.console, w.said = console, ""
 }
 

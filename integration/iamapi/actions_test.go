@@ -19,14 +19,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/iam"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
 
 // TestActions calls every action of IAM. Before each call that succeeds, it tries the same without permission, from another
 // account, about things that do not exist, and page by page.
@@ -54,8 +48,8 @@ func TestActions(t *testing.T) {
 		}
 	}
 	c.runFile("actions.txt")
-	called := string(must(os.ReadFile("testdata/actions.txt")))
-	for line := range strings.Lines(string(must(os.ReadFile("../../awsapi/iam/model/actions.txt")))) {
+	called := string(testutil.MustGet(os.ReadFile("testdata/actions.txt"))(t))
+	for line := range strings.Lines(string(testutil.MustGet(os.ReadFile("../../awsapi/iam/model/actions.txt"))(t))) {
 		if line[0] != '#' && !regexp.MustCompile(`(?m)^\w+ `+strings.TrimSpace(line)+`\b`).MatchString(called) {
 			t.Errorf("testdata/actions.txt does not call %s", line)
 		}
@@ -63,15 +57,16 @@ func TestActions(t *testing.T) {
 }
 
 func (c *script) makeCertificates() {
+	t := c.t
 	text := func(kind string, der []byte) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 	}
 	for _, n := range []string{"1", "2"} {
-		key := must(rsa.GenerateKey(rand.Reader, 2048))
+		key := testutil.MustGet(rsa.GenerateKey(rand.Reader, 2048))(t)
 		cert := &x509.Certificate{NotAfter: time.Date(2099, 1, 2, 0, 0, 0, 0, time.UTC)}
-		c.vars["cert"+n] = text("CERTIFICATE", must(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)))
+		c.vars["cert"+n] = text("CERTIFICATE", testutil.MustGet(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t))
 		c.vars["private"+n] = text("RSA PRIVATE KEY", x509.MarshalPKCS1PrivateKey(key))
-		c.vars["public"+n] = text("PUBLIC KEY", must(x509.MarshalPKIXPublicKey(key.Public())))
+		c.vars["public"+n] = text("PUBLIC KEY", testutil.MustGet(x509.MarshalPKIXPublicKey(key.Public()))(t))
 		c.vars["thumb"+n] = strings.Repeat(n, 40)
 	}
 }
@@ -169,9 +164,9 @@ func TestMembers(t *testing.T) {
 	first := newScript(t, env...)
 	members := []script{*first, *first, *first}
 	for i := range 2 {
-		members[i+1].server = harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}, Env: append(env, "AUREOLE_JOIN="+must(first.server.Token()))})
+		members[i+1].server = harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}, Env: append(env, "AUREOLE_JOIN="+testutil.MustGet(first.server.Token())(t))})
 	}
-	must(first.server.ClusterWhen(3*time.Minute, harness.Cluster.Settled))
+	testutil.MustGet(first.server.ClusterWhen(3*time.Minute, harness.Cluster.Settled))(t)
 	first.run(`root CreateUser UserName=ann
 root CreateAccessKey UserName=ann => as ann
 ann sts.GetSessionToken => as session

@@ -20,12 +20,14 @@ import (
 	"time"
 
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // TestWebIdentity exchanges the tokens of a provider for sessions, and attacks the exchange.
 func TestWebIdentity(t *testing.T) {
 	c := newScript(t)
-	key, stranger, next := must(rsa.GenerateKey(rand.Reader, 2048)), must(rsa.GenerateKey(rand.Reader, 2048)), must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
+	key, stranger, next := testutil.MustGet(rsa.GenerateKey(rand.Reader, 2048))(t), testutil.MustGet(rsa.GenerateKey(rand.Reader, 2048))(t), testutil.MustGet(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	var provider atomic.Pointer[oidctest.Server]
 	web := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { provider.Load().ServeHTTP(w, r) }))
 	defer web.Close()
@@ -40,7 +42,7 @@ func TestWebIdentity(t *testing.T) {
 	claims := func(changed object) string {
 		all := object{"iss": web.URL, "aud": "app", "sub": "alice", "iat": now, "exp": now + 3600, "groups": []string{"ops", "dev"}}
 		maps.Copy(all, changed)
-		return string(must(json.Marshal(all)))
+		return string(testutil.MustGet(json.Marshal(all))(t))
 	}
 	sign := func(changed object) string { return oidctest.SignIDToken(key, "one", "RS256", claims(changed)) }
 	encode := func(text string) string { return base64.RawURLEncoding.EncodeToString([]byte(text)) }
@@ -60,7 +62,7 @@ func TestWebIdentity(t *testing.T) {
 		"tampered":  parts[0] + "." + encode(claims(object{"exp": now + 9999})) + "." + parts[2],
 		"truncated": parts[0] + "." + parts[1],
 		"unsigned":  encode(`{"alg":"none","kid":"one"}`) + "." + parts[1] + ".",
-		"confused":  oidctest.SignIDToken(must(x509.MarshalPKIXPublicKey(key.Public())), "one", "HS256", claims(nil)),
+		"confused":  oidctest.SignIDToken(testutil.MustGet(x509.MarshalPKIXPublicKey(key.Public()))(t), "one", "HS256", claims(nil)),
 		"forged":    oidctest.SignIDToken(stranger, "one", "RS256", claims(nil)),
 		"rotated":   oidctest.SignIDToken(next, "two", "ES256", claims(nil)),
 	})
@@ -68,7 +70,7 @@ func TestWebIdentity(t *testing.T) {
 		t.Helper()
 		c.run(strings.ReplaceAll(lines, "exchange ", "anonymous sts.AssumeRoleWithWebIdentity RoleArn=$arn:role/web RoleSessionName=web WebIdentityToken="))
 	}
-	run(string(must(os.ReadFile("testdata/webidentity.txt"))))
+	run(string(testutil.MustGet(os.ReadFile("testdata/webidentity.txt"))(t)))
 	allowed := newScript(t, "AUREOLE_OIDC_ADDRESSES=127.0.0.0/8")
 	allowed.vars["name"], allowed.vars["thumb"], allowed.vars["arn"] = name, c.vars["thumb"], "arn:aws:iam::222222222222"
 	allowed.run(`other CreateOpenIDConnectProvider Url=https://$name ClientIDList=app ThumbprintList=$thumb

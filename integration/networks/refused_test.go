@@ -9,6 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // none is an id that no resource has: a prefix and what follows it.
@@ -19,13 +20,13 @@ func TestRefused(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
 	str, n32, yes := aws.String, aws.Int32, aws.Bool(true)
-	vpc := must(c.DescribeVpcs(ctx, nil))(t).Vpcs[0].VpcId
-	subnet := must(c.DescribeSubnets(ctx, nil))(t).Subnets[0].SubnetId
-	group := must(c.DescribeSecurityGroups(ctx, nil))(t).SecurityGroups[0].GroupId
-	igw := must(c.DescribeInternetGateways(ctx, nil))(t).InternetGateways[0].InternetGatewayId
-	main := must(c.DescribeRouteTables(ctx, nil))(t).RouteTables[0]
-	acl := must(c.DescribeNetworkAcls(ctx, nil))(t).NetworkAcls[0]
-	nic := must(c.CreateNetworkInterface(ctx, &ec2.CreateNetworkInterfaceInput{SubnetId: subnet}))(t).NetworkInterface
+	vpc := testutil.MustGet(c.DescribeVpcs(ctx, nil))(t).Vpcs[0].VpcId
+	subnet := testutil.MustGet(c.DescribeSubnets(ctx, nil))(t).Subnets[0].SubnetId
+	group := testutil.MustGet(c.DescribeSecurityGroups(ctx, nil))(t).SecurityGroups[0].GroupId
+	igw := testutil.MustGet(c.DescribeInternetGateways(ctx, nil))(t).InternetGateways[0].InternetGatewayId
+	main := testutil.MustGet(c.DescribeRouteTables(ctx, nil))(t).RouteTables[0]
+	acl := testutil.MustGet(c.DescribeNetworkAcls(ctx, nil))(t).NetworkAcls[0]
+	nic := testutil.MustGet(c.CreateNetworkInterface(ctx, &ec2.CreateNetworkInterfaceInput{SubnetId: subnet}))(t).NetworkInterface
 	perm := func(p string, from, to int32, cidr string) []types.IpPermission {
 		return []types.IpPermission{{IpProtocol: &p, FromPort: &from, ToPort: &to, IpRanges: []types.IpRange{{CidrIp: &cidr}}}}
 	}

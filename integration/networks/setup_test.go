@@ -15,6 +15,7 @@ import (
 	"github.com/aws/smithy-go"
 
 	"github.com/aureole-cloud/aureole/integration/harness"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 func client(t testing.TB, s *harness.Server, accessKey, secret string) *ec2.Client {
@@ -28,17 +29,6 @@ func client(t testing.TB, s *harness.Server, accessKey, secret string) *ec2.Clie
 }
 
 func root(t testing.TB, s *harness.Server) *ec2.Client { return client(t, s, s.AccessKey, s.SecretKey) }
-
-// must returns v, or ends the test.
-func must[T any](v T, err error) func(testing.TB) T {
-	return func(t testing.TB) T {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-		return v
-	}
-}
 
 // code is the code of a failure, or what else it says.
 func code(err error) string {
@@ -68,16 +58,16 @@ func snapshot(t testing.TB, c *ec2.Client) string {
 		}
 		b = append(append(b, text...), '\n')
 	}
-	add(must(c.DescribeVpcs(ctx, nil))(t).Vpcs)
-	add(must(c.DescribeSubnets(ctx, nil))(t).Subnets)
-	add(must(c.DescribeSecurityGroups(ctx, nil))(t).SecurityGroups)
-	add(must(c.DescribeSecurityGroupRules(ctx, nil))(t).SecurityGroupRules)
-	add(must(c.DescribeNetworkInterfaces(ctx, nil))(t).NetworkInterfaces)
-	add(must(c.DescribeInternetGateways(ctx, nil))(t).InternetGateways)
-	add(must(c.DescribeRouteTables(ctx, nil))(t).RouteTables)
-	add(must(c.DescribeNetworkAcls(ctx, nil))(t).NetworkAcls)
-	add(must(c.DescribeDhcpOptions(ctx, nil))(t).DhcpOptions)
-	add(must(c.DescribeAddresses(ctx, nil))(t).Addresses)
+	add(testutil.MustGet(c.DescribeVpcs(ctx, nil))(t).Vpcs)
+	add(testutil.MustGet(c.DescribeSubnets(ctx, nil))(t).Subnets)
+	add(testutil.MustGet(c.DescribeSecurityGroups(ctx, nil))(t).SecurityGroups)
+	add(testutil.MustGet(c.DescribeSecurityGroupRules(ctx, nil))(t).SecurityGroupRules)
+	add(testutil.MustGet(c.DescribeNetworkInterfaces(ctx, nil))(t).NetworkInterfaces)
+	add(testutil.MustGet(c.DescribeInternetGateways(ctx, nil))(t).InternetGateways)
+	add(testutil.MustGet(c.DescribeRouteTables(ctx, nil))(t).RouteTables)
+	add(testutil.MustGet(c.DescribeNetworkAcls(ctx, nil))(t).NetworkAcls)
+	add(testutil.MustGet(c.DescribeDhcpOptions(ctx, nil))(t).DhcpOptions)
+	add(testutil.MustGet(c.DescribeAddresses(ctx, nil))(t).Addresses)
 	return string(b)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/backup"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
@@ -40,14 +41,14 @@ func newRig(t *testing.T, devices int) *rig {
 	r := &rig{t: t, bodies: map[blobref.Ref][]byte{}, target: filepath.Join(t.TempDir(), "backups"), clock: time.Now()}
 	for i := range devices {
 		d, err := blob.Open(t.Context(), blob.Options{Dir: filepath.Join(t.TempDir(), "dev"), Device: blobref.DeviceID(i + 1), Reserve: -1, Preallocate: 1 << 20})
-		must(t, err)
-		t.Cleanup(func() { must(t, d.Close()) })
+		testutil.Must(t, err)
+		t.Cleanup(func() { testutil.Must(t, d.Close()) })
 		r.devices = append(r.devices, blobpool.Local{Device: d})
 	}
 	r.table = filepath.Join(t.TempDir(), "000001.sst")
-	must(t, os.WriteFile(r.table, random(3<<20), 0o600))
+	testutil.Must(t, os.WriteFile(r.table, random(3<<20), 0o600))
 	f, err := backup.NewDirectory(r.target)
-	must(t, err)
+	testutil.Must(t, err)
 	r.repo = backup.Open(f)
 	return r
 }
@@ -56,13 +57,6 @@ func random(n int) []byte {
 	p := make([]byte, n)
 	rand.NewChaCha8([32]byte{byte(n), byte(rand.Int()), byte(rand.Int()), byte(rand.Int())}).Read(p)
 	return p
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func owner(ref blobref.Ref) blobref.BackRef { return blobref.BackRef("owner of " + ref.ID.String()) }
@@ -75,10 +69,10 @@ func (r *rig) put(count, size int) (refs []blobref.Ref) {
 		body := random(size)
 		for _, d := range r.devices {
 			w, err := d.Create(r.t.Context(), ref, owner(ref))
-			must(r.t, err)
+			testutil.Must(r.t, err)
 			_, err = w.Write(body)
-			must(r.t, err)
-			must(r.t, w.Commit(r.t.Context()))
+			testutil.Must(r.t, err)
+			testutil.Must(r.t, w.Commit(r.t.Context()))
 		}
 		r.bodies[ref] = body
 		refs = append(refs, ref)
@@ -90,7 +84,7 @@ func (r *rig) begin() *backup.Writer {
 	r.t.Helper()
 	r.clock = r.clock.Add(time.Second)
 	w, err := r.repo.Begin(r.t.Context(), backup.Options{Created: r.clock, Source: "test", Server: []byte(`{"a":1}`)})
-	must(r.t, err)
+	testutil.Must(r.t, err)
 	return w
 }
 
@@ -99,11 +93,11 @@ func good(context.Context, string) error { return nil }
 func (r *rig) backup() *backup.Manifest {
 	r.t.Helper()
 	w := r.begin()
-	must(r.t, w.AddFile("000001.sst", r.table, good))
-	must(r.t, w.AddBodies(r.devices, partitions))
+	testutil.Must(r.t, w.AddFile("000001.sst", r.table, good))
+	testutil.Must(r.t, w.AddBodies(r.devices, partitions))
 	m, err := w.Finish(nil)
-	must(r.t, err)
-	must(r.t, w.Close())
+	testutil.Must(r.t, err)
+	testutil.Must(r.t, w.Close())
 	return m
 }
 
@@ -112,7 +106,7 @@ func (r *rig) check(m *backup.Manifest, want map[blobref.Ref][]byte) {
 	r.t.Helper()
 	var mu sync.Mutex
 	have := map[blobref.Ref][]byte{}
-	must(r.t, r.repo.RestoreBodies(r.t.Context(), m, func(_ context.Context, b *backup.Blob) error {
+	testutil.Must(r.t, r.repo.RestoreBodies(r.t.Context(), m, func(_ context.Context, b *backup.Blob) error {
 		mu.Lock()
 		defer mu.Unlock()
 		have[b.Ref] = bytes.Join(b.Body, nil)
@@ -130,11 +124,11 @@ func (r *rig) check(m *backup.Manifest, want map[blobref.Ref][]byte) {
 		}
 	}
 	dir := filepath.Join(r.t.TempDir(), "store")
-	must(r.t, r.repo.RestoreFiles(r.t.Context(), m, dir))
+	testutil.Must(r.t, r.repo.RestoreFiles(r.t.Context(), m, dir))
 	a, err := os.ReadFile(r.table)
-	must(r.t, err)
+	testutil.Must(r.t, err)
 	b, err := os.ReadFile(filepath.Join(dir, "000001.sst"))
-	must(r.t, err)
+	testutil.Must(r.t, err)
 	if !bytes.Equal(a, b) {
 		r.t.Error("the table differs")
 	}
@@ -149,7 +143,7 @@ func TestIncremental(t *testing.T) {
 	first := r.backup()
 	before := maps(r.bodies)
 	for _, d := range r.devices {
-		must(t, d.Delete(t.Context(), big...))
+		testutil.Must(t, d.Delete(t.Context(), big...))
 	}
 	delete(r.bodies, big[0])
 	r.put(3, 20_000)
@@ -165,7 +159,7 @@ func TestIncremental(t *testing.T) {
 	r.check(second, r.bodies)
 
 	p, err := r.repo.Prune(t.Context(), func(l backup.Listed) bool { return l.ID != first.ID() })
-	must(t, err)
+	testutil.Must(t, err)
 	if len(p.Backups) != 1 || p.Bytes < 37<<20 || p.Bytes > 40<<20 {
 		t.Errorf("pruned %+v, want the body that only the first had", p)
 	}
@@ -188,8 +182,8 @@ func TestInterruptedBackupIsHarmless(t *testing.T) {
 	r := newRig(t, 1)
 	r.put(20, 5<<20)
 	w := r.begin()
-	must(t, w.AddBodies(r.devices, partitions))
-	must(t, w.Close())
+	testutil.Must(t, w.AddBodies(r.devices, partitions))
+	testutil.Must(t, w.Close())
 	if _, err := r.repo.Find(t.Context(), ""); !errors.Is(err, backup.ErrNoBackup) {
 		t.Errorf("half a backup is listed: %v", err)
 	}
@@ -212,7 +206,7 @@ func TestDamage(t *testing.T) {
 	r.put(50, 20_000)
 	m := r.backup()
 	var files []string
-	must(t, filepath.WalkDir(r.target, func(path string, e fs.DirEntry, err error) error {
+	testutil.Must(t, filepath.WalkDir(r.target, func(path string, e fs.DirEntry, err error) error {
 		if err == nil && !e.IsDir() && e.Name() != "LOCK" {
 			files = append(files, path)
 		}
@@ -223,19 +217,19 @@ func TestDamage(t *testing.T) {
 	}
 	for _, path := range files {
 		content, err := os.ReadFile(path)
-		must(t, err)
+		testutil.Must(t, err)
 		flipped := bytes.Clone(content)
 		flipped[rand.IntN(len(content))] ^= 1 << rand.IntN(8)
 		for _, bad := range [][]byte{flipped, content[:len(content)-1], nil} {
-			must(t, os.Remove(path))
+			testutil.Must(t, os.Remove(path))
 			if bad == nil && strings.Contains(path, "/backups/2") {
 				break // no backup any more
 			}
 			if bad != nil {
-				must(t, os.WriteFile(path, bad, 0o600))
+				testutil.Must(t, os.WriteFile(path, bad, 0o600))
 			}
 			rep, err := r.repo.Verify(t.Context(), "", nil)
-			must(t, err)
+			testutil.Must(t, err)
 			if len(rep.Damage) != 1 || !errors.Is(rep.Damage[0], backup.ErrDamaged) || !strings.Contains(rep.Damage[0].Error(), filepath.Base(path)) {
 				t.Errorf("%s, now of %d bytes: %v", path, len(bad), rep.Damage)
 			}
@@ -248,7 +242,7 @@ func TestDamage(t *testing.T) {
 			}
 			r.check(again, r.bodies)
 		}
-		must(t, os.WriteFile(path, content, 0o600))
+		testutil.Must(t, os.WriteFile(path, content, 0o600))
 	}
 	r.check(m, r.bodies)
 }
@@ -263,16 +257,16 @@ func TestDamagedReplicas(t *testing.T) {
 		}
 	}
 	w := r.begin()
-	must(t, w.AddFile("000001.sst", r.table, good))
-	must(t, w.AddBodies(r.devices, partitions))
+	testutil.Must(t, w.AddFile("000001.sst", r.table, good))
+	testutil.Must(t, w.AddBodies(r.devices, partitions))
 	for i, ref := range refs {
 		if lost := w.Lost(ref.ID); (lost != nil) != (i == 1) {
 			t.Errorf("blob %d: %v", i, lost)
 		}
 	}
 	m, err := w.Finish([]string{"bucket/key"})
-	must(t, err)
-	must(t, w.Close())
+	testutil.Must(t, err)
+	testutil.Must(t, w.Close())
 	if m.Complete() {
 		t.Error("it calls itself complete")
 	}
@@ -284,28 +278,28 @@ func TestDamagedReplicas(t *testing.T) {
 func damage(t *testing.T, d *blob.Device, ref blobref.Ref) {
 	t.Helper()
 	in, err := d.Stat(t.Context(), ref)
-	must(t, err)
+	testutil.Must(t, err)
 	h, err := d.Hold()
-	must(t, err)
+	testutil.Must(t, err)
 	dir, err := h.Snapshot("damage") // its links lead to the device's own files
 	h.Release()
-	must(t, err)
+	testutil.Must(t, err)
 	files, err := filepath.Glob(filepath.Join(dir, "segments", "*"))
-	must(t, err)
+	testutil.Must(t, err)
 	f, err := os.OpenFile(files[in.Segment-1], os.O_RDWR, 0)
-	must(t, err)
+	testutil.Must(t, err)
 	var b [1]byte
 	at := in.Offset + in.Length/2
 	_, err = f.ReadAt(b[:], at)
-	must(t, err)
+	testutil.Must(t, err)
 	b[0] ^= 4
 	_, err = f.WriteAt(b[:], at)
-	must(t, errors.Join(err, f.Close(), os.RemoveAll(dir)))
+	testutil.Must(t, errors.Join(err, f.Close(), os.RemoveAll(dir)))
 }
 
 func TestKeys(t *testing.T) {
 	sealed, err := backup.Seal("correct horse", []byte("secret"))
-	must(t, err)
+	testutil.Must(t, err)
 	if bytes.Contains(sealed, []byte("secret")) {
 		t.Error("not sealed")
 	}
@@ -326,7 +320,7 @@ func TestKeys(t *testing.T) {
 
 func TestForeignDirectory(t *testing.T) {
 	dir := t.TempDir()
-	must(t, os.WriteFile(filepath.Join(dir, "holiday.jpg"), nil, 0o600))
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "holiday.jpg"), nil, 0o600))
 	if _, err := backup.NewDirectory(dir); err == nil || !strings.Contains(err.Error(), "holiday.jpg") {
 		t.Errorf("%v", err)
 	}
@@ -337,8 +331,8 @@ func TestNewerFormat(t *testing.T) {
 	r := newRig(t, 1)
 	m := r.backup()
 	f, err := backup.NewDirectory(r.target)
-	must(t, err)
-	must(t, backup.PutManifest(t.Context(), f, m.Created.Add(time.Hour), []byte(`{"format": 99, "created": 7}`)))
+	testutil.Must(t, err)
+	testutil.Must(t, backup.PutManifest(t.Context(), f, m.Created.Add(time.Hour), []byte(`{"format": 99, "created": 7}`)))
 	if _, err := r.repo.Find(t.Context(), ""); !errors.Is(err, backup.ErrNewerFormat) {
 		t.Errorf("find: %v", err)
 	}

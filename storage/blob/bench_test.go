@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -52,9 +53,9 @@ func BenchmarkPut(b *testing.B) {
 			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "blobs/s")
 			b.ReportMetric(float64(b.N)/float64(max(1, r.Usage().Syncs)), "blobs/sync")
 			if c.size >= 1<<20 { // to limit the disk usage
-				must(b, r.Delete(context.Background(), r.list()...))
+				testutil.Must(b, r.Delete(context.Background(), r.list()...))
 				_, err := r.Compact(context.Background(), blob.CompactOptions{})
-				must(b, err)
+				testutil.Must(b, err)
 			}
 		})
 	}

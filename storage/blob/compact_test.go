@@ -7,6 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -35,9 +36,9 @@ func TestCompact(t *testing.T) {
 		infos[b.ID], _ = r.Stat(t.Context(), b)
 	}
 	reader, err := r.Open(t.Context(), keep[0])
-	must(t, err)
+	testutil.Must(t, err)
 	defer reader.Close()
-	must(t, r.Delete(t.Context(), drop...))
+	testutil.Must(t, r.Delete(t.Context(), drop...))
 	before := r.Usage()
 
 	// First a run for a single segment, then one that its Limit function stops, then a complete one.
@@ -59,7 +60,7 @@ func TestCompact(t *testing.T) {
 		t.Errorf("before %+v\nafter %+v", before, after)
 	}
 	names, err := fs.List("dev/segments")
-	must(t, err)
+	testutil.Must(t, err)
 	if len(names) != after.Segments {
 		t.Errorf("%d files, %d segments", len(names), after.Segments)
 	}
@@ -70,7 +71,7 @@ func TestCompact(t *testing.T) {
 			if i, err := r.Stat(t.Context(), b); err != nil || !i.Created.Equal(infos[b.ID].Created) || string(i.Owner) != string(infos[b.ID].Owner) {
 				t.Errorf("a copy lost its owner or time: %+v, %v", i, err)
 			}
-			must(t, r.Verify(t.Context(), b, nil))
+			testutil.Must(t, r.Verify(t.Context(), b, nil))
 		}
 		if p := make([]byte, 100); true {
 			if _, err := reader.ReadAt(p, 1000); err != nil || string(p) != string(body(keep[0].ID, keep[0].Size)[1000:1100]) {
@@ -84,9 +85,9 @@ func TestCompact(t *testing.T) {
 		r.reopen()
 	}
 	// After all blobs are deleted, all segments are deleted, including the active ones.
-	must(t, r.Delete(t.Context(), keep...))
+	testutil.Must(t, r.Delete(t.Context(), keep...))
 	_, err = r.Compact(t.Context(), blob.CompactOptions{})
-	must(t, err)
+	testutil.Must(t, err)
 	if u := r.Usage(); u.Blobs != 0 || u.Live != 0 || u.Disk > 40<<10 {
 		t.Errorf("an empty device holds %+v", u)
 	}
@@ -98,10 +99,10 @@ func TestCompactAborted(t *testing.T) {
 	o.SegmentSize = 256 << 10
 	r := open(t, o)
 	w, err := r.Create(t.Context(), ref(1, 100_000), nil)
-	must(t, err)
+	testutil.Must(t, err)
 	refs := []blobref.Ref{ref(1, 100_000), ref(1, 200_000), ref(1, 200_000)}
 	r.put(refs...)
-	must(t, r.Delete(t.Context(), refs[:2]...))
+	testutil.Must(t, r.Delete(t.Context(), refs[:2]...))
 	st, err := r.Compact(t.Context(), blob.CompactOptions{})
 	if err != nil || st.Segments != 1 { // the first segment is not compacted, because the writer is still active
 		t.Fatalf("%+v, %v", st, err)
@@ -126,7 +127,7 @@ func TestCompactDamaged(t *testing.T) {
 	ib, _ := r.Stat(t.Context(), block)
 	flip(t, fs, segmentFile(ih.Segment), ih.Offset+30, 2)
 	flip(t, fs, segmentFile(ib.Segment), ib.Offset+9000, 2)
-	must(t, r.Delete(t.Context(), gone))
+	testutil.Must(t, r.Delete(t.Context(), gone))
 	st, err := r.Compact(t.Context(), blob.CompactOptions{})
 	if err != nil || st.Moved != 1 || st.Segments != 0 || len(st.Corrupt) != 2 {
 		t.Fatalf("%+v, %v", st, err)
@@ -143,8 +144,8 @@ func TestCompactDamaged(t *testing.T) {
 		r.check(header) // its blocks are not damaged
 		r.reopen()
 	}
-	must(t, r.Quarantine(t.Context(), header))
-	must(t, r.Quarantine(t.Context(), block))
+	testutil.Must(t, r.Quarantine(t.Context(), header))
+	testutil.Must(t, r.Quarantine(t.Context(), block))
 	if err := r.Quarantine(t.Context(), block); !errors.Is(err, blob.ErrNotFound) {
 		t.Errorf("set aside twice: %v", err)
 	}
@@ -199,7 +200,7 @@ func TestFullDeviceStillReadsAndDeletes(t *testing.T) {
 		t.Errorf("create on a full device: %v", err)
 	}
 	r.check(a)
-	must(t, r.Delete(t.Context(), a))
+	testutil.Must(t, r.Delete(t.Context(), a))
 	if err := r.Usage().Failed; err != nil {
 		t.Errorf("a full device failed: %v", err)
 	}

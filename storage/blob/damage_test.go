@@ -11,6 +11,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -264,24 +265,24 @@ func TestLostIndexIsRebuilt(t *testing.T) {
 		}
 	}
 	damage := map[string]func(){
-		"removed": func() { must(t, fs.RemoveAll("dev/index")) },
+		"removed": func() { testutil.Must(t, fs.RemoveAll("dev/index")) },
 		"emptied": func() {
-			must(t, fs.RemoveAll("dev/index"))
-			must(t, fs.MkdirAll("dev/index", 0o700))
+			testutil.Must(t, fs.RemoveAll("dev/index"))
+			testutil.Must(t, fs.MkdirAll("dev/index", 0o700))
 		},
 		"marked": func() { writeFile(t, fs, "dev/index.rebuild", nil) },
 	}
 	for _, kind := range []string{"MANIFEST", ".sst", ".log", "OPTIONS", "marker.manifest", "marker.format-version"} {
 		each := func(f func(name string)) {
 			names, err := fs.List("dev/index")
-			must(t, err)
+			testutil.Must(t, err)
 			for _, n := range names {
 				if strings.Contains(n, kind) {
 					f("dev/index/" + n)
 				}
 			}
 		}
-		damage["no "+kind] = func() { each(func(n string) { must(t, fs.Remove(n)) }) }
+		damage["no "+kind] = func() { each(func(n string) { testutil.Must(t, fs.Remove(n)) }) }
 		damage["empty "+kind] = func() { each(func(n string) { writeFile(t, fs, n, nil) }) }
 		damage["noise in "+kind] = func() {
 			each(func(n string) {
@@ -295,12 +296,12 @@ func TestLostIndexIsRebuilt(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(keys(damage)) {
 		// Closing and opening the device flushes the index to tables.
-		must(t, r.Close())
+		testutil.Must(t, r.Close())
 		damage[name]()
 		d, err := blob.Open(t.Context(), o)
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
-			must(t, fs.RemoveAll("dev/index"))
+			testutil.Must(t, fs.RemoveAll("dev/index"))
 			if d, err = blob.Open(t.Context(), o); err != nil {
 				t.Fatal(err)
 			}
@@ -333,13 +334,6 @@ func keys[V any](m map[string]V) func(func(string) bool) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // probe reads all blobs and returns the first error. Wrong data fails the test.
 func probe(t *testing.T, r *rig, refs []blobref.Ref) error {
 	t.Helper()
@@ -362,10 +356,10 @@ func TestIndexRebuildKeepsDamageVisible(t *testing.T) {
 	r.put(a, b, c)
 	ib, _ := r.Stat(t.Context(), b)
 	flip(t, fs, segmentFile(ib.Segment), ib.Offset+5000, 3)
-	must(t, r.Close())
-	must(t, fs.RemoveAll("dev/index"))
+	testutil.Must(t, r.Close())
+	testutil.Must(t, fs.RemoveAll("dev/index"))
 	d, err := blob.Open(t.Context(), r.o)
-	must(t, err)
+	testutil.Must(t, err)
 	r.Device = d
 	r.check(a, c)
 	var ce *blob.CorruptError
@@ -374,8 +368,8 @@ func TestIndexRebuildKeepsDamageVisible(t *testing.T) {
 	}
 	// A damaged header only affects its own blob. The blobs after it are still found.
 	flip(t, fs, segmentFile(ib.Segment), ib.Offset+20, 3)
-	must(t, r.Close())
-	must(t, fs.RemoveAll("dev/index"))
+	testutil.Must(t, r.Close())
+	testutil.Must(t, fs.RemoveAll("dev/index"))
 	// Damage the header of the segment too.
 	flip(t, fs, segmentFile(ib.Segment), 9, 3)
 	if r.Device, err = blob.Open(t.Context(), r.o); err != nil {
@@ -401,17 +395,17 @@ func TestForgedRegion(t *testing.T) {
 	e := open(t, func() blob.Options { o := options(evil); return o }())
 	forged := ref(1, 60_000)
 	w, err := e.Create(t.Context(), forged, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	// The blocks start 60 bytes after the beginning of a page. Put the region at the beginning of the next page.
 	p := make([]byte, forged.Size)
 	copy(p[4096-60:], region)
 	_, err = w.Write(p)
-	must(t, err)
-	must(t, w.Commit(t.Context()))
+	testutil.Must(t, err)
+	testutil.Must(t, w.Commit(t.Context()))
 	i, _ := e.Stat(t.Context(), forged)
-	must(t, e.Close())
+	testutil.Must(t, e.Close())
 	flip(t, evil, segmentFile(i.Segment), i.Offset+20, 1) // starts the search
-	must(t, evil.RemoveAll("dev/index"))
+	testutil.Must(t, evil.RemoveAll("dev/index"))
 	e2 := open(t, options(evil))
 	if l := e2.list(); len(l) != 0 {
 		t.Errorf("a body was taken for a blob: %+v", l)
@@ -425,21 +419,21 @@ func TestTornRegionIsNoBlob(t *testing.T) {
 	r := open(t, o)
 	a, b, c := ref(1, 100_000), ref(1, 150_000), ref(1, 1000)
 	r.put(a, c)
-	must(t, r.Sync())
+	testutil.Must(t, r.Sync())
 	old := fs.CrashClone(vfs.CrashCloneCfg{})
 	r.put(b)
 	i, _ := r.Stat(t.Context(), b)
-	must(t, r.Close())
+	testutil.Must(t, r.Close())
 	torn := fs.CrashClone(vfs.CrashCloneCfg{})
-	must(t, torn.RemoveAll("dev/index"))
+	testutil.Must(t, torn.RemoveAll("dev/index"))
 	copyTree(t, old, torn, "dev/index")
 	flip(t, torn, segmentFile(i.Segment), i.Offset+70_000, 0)
 	o.FS = torn
 	r = open(t, o)
 	r.check(a, c)
 	r.absent(b)
-	must(t, r.Close())
-	must(t, torn.RemoveAll("dev/index"))
+	testutil.Must(t, r.Close())
+	testutil.Must(t, torn.RemoveAll("dev/index"))
 	r = open(t, o)
 	r.check(a, c)
 	r.absent(b)
@@ -455,16 +449,16 @@ func TestForeignSegment(t *testing.T) {
 	x := open(t, oo)
 	foreign := ref(1, 100)
 	x.put(foreign)
-	must(t, x.Close())
+	testutil.Must(t, x.Close())
 	r := open(t, options(fs))
 	own := ref(1, 100)
 	r.put(own)
 	i, _ := r.Stat(t.Context(), own)
-	must(t, r.Close())
+	testutil.Must(t, r.Close())
 	writeFile(t, fs, segmentFile(41), readFile(t, other, segmentFile(1)))
 	writeFile(t, fs, segmentFile(42), readFile(t, fs, segmentFile(i.Segment)))
 	writeFile(t, fs, "dev/segments/lost+found", nil)
-	must(t, fs.RemoveAll("dev/index"))
+	testutil.Must(t, fs.RemoveAll("dev/index"))
 	r = open(t, r.o)
 	r.check(own)
 	r.absent(foreign)

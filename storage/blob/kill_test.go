@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -37,8 +38,8 @@ func TestKill(t *testing.T) {
 		c := exec.Command(os.Args[0], "-test.run=^TestKill$")
 		c.Env = append(os.Environ(), ownProcess+"=1", killDir+"="+dir)
 		out, err := c.StdoutPipe()
-		must(t, err)
-		must(t, c.Start())
+		testutil.Must(t, err)
+		testutil.Must(t, c.Start())
 		doubt := map[string]bool{}
 		timer := time.AfterFunc(time.Duration(100+rand.IntN(400))*time.Millisecond, func() { _ = c.Process.Kill() })
 		for s := bufio.NewScanner(out); s.Scan(); {
@@ -50,7 +51,7 @@ func TestKill(t *testing.T) {
 			switch verb {
 			case "stored":
 				b, err := blobref.ParseID(id)
-				must(t, err)
+				testutil.Must(t, err)
 				stored[id] = blobref.Ref{ID: b, Partition: 1, Size: size}
 			case "deleting":
 				doubt[id] = true
@@ -73,9 +74,9 @@ func TestKill(t *testing.T) {
 			}
 		}
 		for _, b := range r.list() {
-			must(t, r.Verify(t.Context(), b, nil))
+			testutil.Must(t, r.Verify(t.Context(), b, nil))
 		}
-		must(t, r.Close())
+		testutil.Must(t, r.Close())
 	}
 	t.Logf("%d stored, %d deleted", len(stored), len(deleted))
 	if len(stored) < 10 {
@@ -86,7 +87,7 @@ func TestKill(t *testing.T) {
 // killed writes and deletes blobs until the process is killed.
 func killed(t *testing.T, dir string) {
 	d, err := blob.Open(t.Context(), killOptions(dir))
-	must(t, err)
+	testutil.Must(t, err)
 	say := func(verb string, b blobref.Ref) { // a single write per line, so that lines are not mixed
 		_, _ = os.Stdout.WriteString(fmt.Sprintf("%s %s %d.\n", verb, b.ID, b.Size))
 	}
@@ -96,11 +97,11 @@ func killed(t *testing.T, dir string) {
 			var mine []blobref.Ref
 			for {
 				b := ref(1, []int64{10, 5000, 70_000, 500_000}[rand.IntN(4)])
-				must(t, put(t.Context(), d, b, 50_000))
+				testutil.Must(t, put(t.Context(), d, b, 50_000))
 				say("stored", b)
 				if mine = append(mine, b); len(mine) > 6 {
 					say("deleting", mine[0])
-					must(t, d.Delete(t.Context(), mine[0]))
+					testutil.Must(t, d.Delete(t.Context(), mine[0]))
 					say("deleted", mine[0])
 					mine = mine[1:]
 				}
@@ -110,7 +111,7 @@ func killed(t *testing.T, dir string) {
 	wg.Go(func() {
 		for {
 			_, err := d.Compact(t.Context(), blob.CompactOptions{MinDead: 0.3})
-			must(t, err)
+			testutil.Must(t, err)
 		}
 	})
 	wg.Wait()

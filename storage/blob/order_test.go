@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 )
 
@@ -71,7 +72,7 @@ func TestDeleteWhileCopied(t *testing.T) {
 	r := open(t, o)
 	dead, gone, kept := ref(1, 500_000), ref(1, 100_000), ref(1, 100_000)
 	r.put(dead, gone, kept)
-	must(t, r.Delete(t.Context(), dead))
+	testutil.Must(t, r.Delete(t.Context(), dead))
 	var crashed *vfs.MemFS
 	after := func() { crashed = fs.CrashClone(vfs.CrashCloneCfg{}) }
 	var before func()
@@ -82,7 +83,7 @@ func TestDeleteWhileCopied(t *testing.T) {
 			fs.before.Store(&before)
 			return
 		}
-		must(t, r.Delete(t.Context(), gone))
+		testutil.Must(t, r.Delete(t.Context(), gone))
 		fs.after.Store(&after)
 	}
 	fs.before.Store(&before)
@@ -119,8 +120,8 @@ func TestSecondDeleteWaits(t *testing.T) {
 	case <-second:
 		t.Error("the second deletion was confirmed before the first was durable")
 	case <-time.After(50 * time.Millisecond):
-		defer func() { must(t, <-second) }()
+		defer func() { testutil.Must(t, <-second) }()
 	}
 	close(release)
-	must(t, <-first)
+	testutil.Must(t, <-first)
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -66,10 +67,10 @@ func TestScale(t *testing.T) {
 	took := time.Since(start)
 	t.Logf("%d blobs in %v, %.0f/s, RSS %d MiB", *scale, took.Round(time.Millisecond), float64(*scale)/took.Seconds(), rss())
 	for range 2 {
-		must(t, r.Close())
+		testutil.Must(t, r.Close())
 		start = time.Now()
 		d, err := blob.Open(t.Context(), o)
-		must(t, err)
+		testutil.Must(t, err)
 		r.Device = d
 		took = time.Since(start)
 		t.Logf("open: %v, RSS %d MiB", took.Round(time.Microsecond), rss())
@@ -79,16 +80,16 @@ func TestScale(t *testing.T) {
 	}
 	r.check(some...)
 	start, count := time.Now(), 0
-	must(t, r.Each(t.Context(), 0, 0, func(blob.Info) error { count++; return nil }))
+	testutil.Must(t, r.Each(t.Context(), 0, 0, func(blob.Info) error { count++; return nil }))
 	t.Logf("each: %d in %v, RSS %d MiB", count, time.Since(start).Round(time.Millisecond), rss())
 	if count != *scale || r.Usage().Blobs != int64(count) {
 		t.Errorf("%d listed, want %d", count, *scale)
 	}
-	must(t, r.Close())
-	must(t, os.RemoveAll(o.Dir+"/index"))
+	testutil.Must(t, r.Close())
+	testutil.Must(t, os.RemoveAll(o.Dir+"/index"))
 	start = time.Now()
 	d, err := blob.Open(t.Context(), o)
-	must(t, err)
+	testutil.Must(t, err)
 	r.Device = d
 	t.Logf("index made again: %v, RSS %d MiB", time.Since(start).Round(time.Millisecond), rss())
 	if r.Usage().Blobs != int64(*scale) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -46,7 +47,7 @@ func TestSnapshot(t *testing.T) {
 	if err := <-deleted; err != nil {
 		t.Fatal(err)
 	}
-	must(t, r.Delete(t.Context(), refs[:190]...))
+	testutil.Must(t, r.Delete(t.Context(), refs[:190]...))
 	if st, err := r.Compact(t.Context(), blob.CompactOptions{MinDead: 0.1}); err != nil || st.Segments == 0 {
 		t.Fatalf("nothing was compacted: %+v %v", st, err)
 	}
@@ -71,7 +72,7 @@ func TestSnapshot(t *testing.T) {
 	if _, err := s.Create(t.Context(), late, nil); !errors.Is(err, blob.ErrReadOnly) {
 		t.Errorf("create in a snapshot: %v", err)
 	}
-	must(t, s.Close())
+	testutil.Must(t, s.Close())
 	r.check(append(refs[190:], late)...)
 
 	// The next start deletes the snapshot.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"testing"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -26,10 +27,10 @@ func BenchmarkWrite(b *testing.B) {
 			for b.Loop() {
 				ref := blobref.Ref{ID: blobref.NewID(), Size: int64(size)}
 				w, err := dev.Create(ctx, ref, nil)
-				must(b, err)
+				testutil.Must(b, err)
 				_, err = w.Write(data)
-				must(b, err)
-				must(b, w.Commit(ctx))
+				testutil.Must(b, err)
+				testutil.Must(b, w.Commit(ctx))
 				s.forget(ref)
 			}
 		})
@@ -40,12 +41,12 @@ func BenchmarkWrite(b *testing.B) {
 				b.ReportAllocs()
 				for b.Loop() {
 					w, err := s.pool.Create(ctx, 0, int64(size), nil)
-					must(b, err)
+					testutil.Must(b, err)
 					for rest := data; len(rest) > 0; rest = rest[min(len(rest), 256<<10):] {
 						_, err = w.Write(rest[:min(len(rest), 256<<10)])
-						must(b, err)
+						testutil.Must(b, err)
 					}
-					must(b, w.Commit(ctx))
+					testutil.Must(b, w.Commit(ctx))
 					s.forget(w.Ref())
 				}
 			})
@@ -59,12 +60,12 @@ func (s *setup) forget(ref blobref.Ref) {
 	if len(s.old) < 64 {
 		return
 	}
-	must(s.t, s.pool.Delete(context.Background(), s.old...))
+	testutil.Must(s.t, s.pool.Delete(context.Background(), s.old...))
 	s.old = s.old[:0]
 	for _, d := range s.disks {
 		if d.dev.Usage().Dead > 256<<20 {
 			_, err := d.dev.Compact(context.Background(), blob.CompactOptions{MinDead: 0.3})
-			must(s.t, err)
+			testutil.Must(s.t, err)
 		}
 	}
 }
@@ -80,9 +81,9 @@ func BenchmarkRead(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				r, err := dev.Open(ctx, ref)
-				must(b, err)
+				testutil.Must(b, err)
 				_, err = r.WriteRange(ctx, io.Discard, 0, int64(size))
-				must(b, err)
+				testutil.Must(b, err)
 				r.Close()
 			}
 		})
@@ -91,9 +92,9 @@ func BenchmarkRead(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				r, err := s.pool.Open(ctx, ref)
-				must(b, err)
+				testutil.Must(b, err)
 				_, err = r.WriteRange(ctx, io.Discard, 0, int64(size))
-				must(b, err)
+				testutil.Must(b, err)
 				r.Close()
 			}
 		})

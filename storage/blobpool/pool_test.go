@@ -14,6 +14,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
@@ -32,14 +33,14 @@ func TestWriteAndRead(t *testing.T) {
 				if ref.Size != int64(size) || ref.Partition != part {
 					t.Fatalf("ref %+v", ref)
 				}
-				s.eventually("all primaries have it", func() bool {
+				testutil.Eventually(s.t, "all primaries have it", func() bool {
 					p := slices.Clone(s.primaries(part))
 					slices.Sort(p)
 					return slices.Equal(p, s.holders(ref))
 				})
 				s.check(ref, data)
 				r, err := s.pool.Open(context.Background(), ref)
-				must(t, err)
+				testutil.Must(t, err)
 				if size > 10 {
 					var b bytes.Buffer
 					if n, err := r.WriteRange(context.Background(), &b, 7, int64(size)-9); err != nil || n != int64(size)-9 || !bytes.Equal(b.Bytes(), data[7:size-2]) {
@@ -53,8 +54,8 @@ func TestWriteAndRead(t *testing.T) {
 				if _, err := r.WriteRange(context.Background(), io.Discard, 1, int64(size)); !errors.Is(err, blobpool.ErrSize) {
 					t.Errorf("range beyond the end: %v", err)
 				}
-				must(t, r.Close())
-				must(t, s.pool.Delete(context.Background(), ref))
+				testutil.Must(t, r.Close())
+				testutil.Must(t, s.pool.Delete(context.Background(), ref))
 				if _, err := s.get(ref); !errors.Is(err, blobpool.ErrNotFound) {
 					t.Errorf("after delete: %v", err)
 				}
@@ -77,7 +78,7 @@ func TestRefusals(t *testing.T) {
 	}
 	for _, size := range []int64{10, 2 << 20} {
 		w, err := s.pool.Create(ctx, 0, size, nil)
-		must(t, err)
+		testutil.Must(t, err)
 		if _, err := w.Write(make([]byte, size+1)); !errors.Is(err, blobpool.ErrSize) {
 			t.Errorf("too many bytes: %v", err)
 		}
@@ -87,12 +88,12 @@ func TestRefusals(t *testing.T) {
 		if err := w.Commit(ctx); !errors.Is(err, blobpool.ErrClosed) {
 			t.Errorf("second commit: %v", err)
 		}
-		s.eventually("writers end", func() bool { return s.pool.Writing(1) == 0 })
+		testutil.Eventually(s.t, "writers end", func() bool { return s.pool.Writing(1) == 0 })
 		if h := s.holders(w.Ref()); len(h) != 0 {
 			t.Errorf("refused blob lies on %v", h)
 		}
 	}
-	must(t, s.pool.Close())
+	testutil.Must(t, s.pool.Close())
 	if _, err := s.pool.Create(ctx, 0, 1, nil); !errors.Is(err, blobpool.ErrClosed) {
 		t.Errorf("closed: %v", err)
 	}
@@ -102,12 +103,12 @@ func TestAbortLeavesNothing(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	for _, size := range []int64{1000, 4 << 20} {
 		w, err := s.pool.Create(context.Background(), 0, size, nil)
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = w.Write(make([]byte, size-1))
-		must(t, err)
+		testutil.Must(t, err)
 		w.Abort()
 		w.Abort()
-		s.eventually("writers end", func() bool { return s.pool.Writing(1)+s.pool.Writing(2)+s.pool.Writing(3) == 0 })
+		testutil.Eventually(s.t, "writers end", func() bool { return s.pool.Writing(1)+s.pool.Writing(2)+s.pool.Writing(3) == 0 })
 		if h := s.holders(w.Ref()); len(h) != 0 {
 			t.Errorf("aborted blob lies on %v", h)
 		}
@@ -117,9 +118,9 @@ func TestAbortLeavesNothing(t *testing.T) {
 func TestCancelledCommit(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	w, err := s.pool.Create(context.Background(), 0, 4<<20, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	_, err = w.Write(make([]byte, 4<<20))
-	must(t, err)
+	testutil.Must(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := w.Commit(ctx); err == nil {
@@ -127,7 +128,7 @@ func TestCancelledCommit(t *testing.T) {
 	} else if !errors.Is(err, context.Canceled) {
 		t.Errorf("%v", err)
 	}
-	s.eventually("what was durable is removed", func() bool {
+	testutil.Eventually(s.t, "what was durable is removed", func() bool {
 		return len(s.holders(w.Ref())) == 0 && s.pool.Writing(1)+s.pool.Writing(2)+s.pool.Writing(3) == 0
 	})
 }
@@ -139,15 +140,15 @@ func TestDeviceFailsDuringWrite(t *testing.T) {
 			s := newSetup(t, 3, 3)
 			data := body(1, size)
 			w, err := s.pool.Create(context.Background(), 0, int64(size), nil)
-			must(t, err)
+			testutil.Must(t, err)
 			_, err = w.Write(data[:size/2])
-			must(t, err)
+			testutil.Must(t, err)
 			s.disks[2].failWrites(syscall.EIO)
 			_, err = w.Write(data[size/2:])
-			must(t, err)
-			must(t, w.Commit(context.Background()))
+			testutil.Must(t, err)
+			testutil.Must(t, w.Commit(context.Background()))
 			s.check(w.Ref(), data)
-			s.eventually("the third copy is reported", func() bool {
+			testutil.Eventually(s.t, "the third copy is reported", func() bool {
 				for _, d := range s.damages() {
 					if d.Device == 2 && d.Ref == w.Ref() && d.Err != nil {
 						return true
@@ -169,7 +170,7 @@ func TestDeviceFailsDuringWrite(t *testing.T) {
 			if !errors.Is(err, blobpool.ErrUnavailable) {
 				t.Fatalf("write to one of three: %v", err)
 			}
-			s.eventually("the lone copy is removed", func() bool { return len(s.holders(ref)) == 0 })
+			testutil.Eventually(s.t, "the lone copy is removed", func() bool { return len(s.holders(ref)) == 0 })
 			s.check(w.Ref(), data)
 		})
 	}
@@ -182,7 +183,7 @@ func TestHandoffReplacesAPrimary(t *testing.T) {
 	s.pool.MarkFailed(down)
 	data := body(1, 100_000)
 	ref := s.mustPut(part, data)
-	s.eventually("three copies", func() bool { return len(s.holders(ref)) == 3 })
+	testutil.Eventually(s.t, "three copies", func() bool { return len(s.holders(ref)) == 3 })
 	if h := s.holders(ref); slices.Contains(h, down) {
 		t.Errorf("failed device was written to: %v", h)
 	}
@@ -191,16 +192,16 @@ func TestHandoffReplacesAPrimary(t *testing.T) {
 	}
 	// Only the handoff has a copy: it is found.
 	for _, id := range s.primaries(part) {
-		must(t, s.disks[id].dev.Delete(context.Background(), ref))
+		testutil.Must(t, s.disks[id].dev.Delete(context.Background(), ref))
 	}
 	s.check(ref, data)
-	must(t, s.pool.Delete(context.Background(), ref))
+	testutil.Must(t, s.pool.Delete(context.Background(), ref))
 	if h := s.holders(ref); len(h) != 0 {
 		t.Errorf("after delete on %v", h)
 	}
 	s.pool.MarkHealthy(down)
 	ref = s.mustPut(part, data)
-	s.eventually("back on all primaries", func() bool { return slices.Contains(s.holders(ref), down) })
+	testutil.Eventually(s.t, "back on all primaries", func() bool { return slices.Contains(s.holders(ref), down) })
 }
 
 func TestFullDeviceIsReplacedByHandoff(t *testing.T) {
@@ -226,9 +227,9 @@ func (s *setup) corrupt(id blobref.DeviceID, ref blobref.Ref, at int64) {
 	s.t.Helper()
 	d := s.disks[id]
 	in, err := d.dev.Stat(context.Background(), ref)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	f, err := d.mem.OpenReadWrite(fmt.Sprintf("dev%d/segments/%08d.seg", id, in.Segment), vfs.WriteCategoryUnspecified)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	defer f.Close()
 	off := in.Offset + at + in.Length - ref.Size
 	if at < 100 {
@@ -236,17 +237,17 @@ func (s *setup) corrupt(id blobref.DeviceID, ref blobref.Ref, at int64) {
 	}
 	b := make([]byte, 1)
 	_, err = f.ReadAt(b, off)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	b[0] ^= 0x40
 	_, err = f.WriteAt(b, off)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 }
 
 func TestReadContinuesWithTheNextReplica(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	data := body(9, 3<<20)
 	ref := s.mustPut(5, data)
-	s.eventually("three copies", func() bool { return len(s.holders(ref)) == 3 })
+	testutil.Eventually(s.t, "three copies", func() bool { return len(s.holders(ref)) == 3 })
 	ps := s.primaries(5)
 	s.corrupt(ps[0], ref, 1<<20)
 	s.corrupt(ps[1], ref, 2<<20)
@@ -292,7 +293,7 @@ func TestReadErrorsOfOneDevice(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	data := body(4, 500_000)
 	ref := s.mustPut(1, data)
-	s.eventually("three copies", func() bool { return len(s.holders(ref)) == 3 })
+	testutil.Eventually(s.t, "three copies", func() bool { return len(s.holders(ref)) == 3 })
 	s.disks[s.primaries(1)[0]].failReads(syscall.EIO)
 	s.check(ref, data)
 	for _, d := range s.disks {
@@ -317,9 +318,9 @@ func (h *hangUp) Write(b []byte) (int, error) {
 func TestErrorOfTheReceiverIsNoDamage(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	ref := s.mustPut(1, body(4, 1<<20))
-	s.eventually("three copies", func() bool { return len(s.holders(ref)) == 3 })
+	testutil.Eventually(s.t, "three copies", func() bool { return len(s.holders(ref)) == 3 })
 	r, err := s.pool.Open(context.Background(), ref)
-	must(t, err)
+	testutil.Must(t, err)
 	defer r.Close()
 	n, err := r.WriteRange(context.Background(), &hangUp{after: 300_000}, 0, r.Size())
 	if !errors.Is(err, errClient) || n > 300_000 {
@@ -336,7 +337,7 @@ func TestMissingDeviceIsUnavailableNotAbsent(t *testing.T) {
 	ref := s.mustPut(1, data)
 	home := s.primaries(1)[0]
 	_, err := s.pool.RemoveDevice(context.Background(), home)
-	must(t, err)
+	testutil.Must(t, err)
 	if _, err := s.get(ref); !errors.Is(err, blobpool.ErrUnavailable) {
 		t.Errorf("read: %v", err)
 	}
@@ -344,9 +345,9 @@ func TestMissingDeviceIsUnavailableNotAbsent(t *testing.T) {
 	if err := s.pool.Delete(context.Background(), ref); !errors.As(err, &left) || len(left.Refs) != 1 || left.Refs[0] != ref {
 		t.Errorf("delete: %v", err)
 	}
-	must(t, s.pool.AddDevice(blobpool.Local{Device: s.disks[home].dev}))
+	testutil.Must(t, s.pool.AddDevice(blobpool.Local{Device: s.disks[home].dev}))
 	s.check(ref, data)
-	must(t, s.pool.Delete(context.Background(), ref))
+	testutil.Must(t, s.pool.Delete(context.Background(), ref))
 }
 
 func TestRemoveDeviceWaitsForReaders(t *testing.T) {
@@ -354,13 +355,13 @@ func TestRemoveDeviceWaitsForReaders(t *testing.T) {
 	ref := s.mustPut(1, body(4, 1000))
 	home := s.primaries(1)[0]
 	r, err := s.pool.Open(context.Background(), ref)
-	must(t, err)
+	testutil.Must(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
 	defer cancel()
 	if _, err := s.pool.RemoveDevice(ctx, home); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("removed while in use: %v", err)
 	}
-	must(t, r.Close())
+	testutil.Must(t, r.Close())
 }
 
 // A device that hangs holds up neither the write nor the answer.
@@ -369,16 +370,16 @@ func TestStalledDevice(t *testing.T) {
 	hang := make(chan struct{})
 	data := body(3, 16<<20)
 	w, err := s.pool.Create(context.Background(), 0, int64(len(data)), nil)
-	must(t, err)
+	testutil.Must(t, err)
 	s.disks[2].stall.Store(&hang)
 	for rest := data; len(rest) > 0; rest = rest[1<<20:] {
 		_, err := w.Write(rest[:1<<20])
-		must(t, err)
+		testutil.Must(t, err)
 	}
-	must(t, w.Commit(context.Background()))
+	testutil.Must(t, w.Commit(context.Background()))
 	s.check(w.Ref(), data)
 	close(hang)
-	s.eventually("the stalled copy ends", func() bool { return s.pool.Writing(2) == 0 })
+	testutil.Eventually(s.t, "the stalled copy ends", func() bool { return s.pool.Writing(2) == 0 })
 	if h := s.holders(w.Ref()); slices.Contains(h, 2) {
 		t.Errorf("incomplete copy on the stalled device: %v", h)
 	}
@@ -390,11 +391,11 @@ func TestOneReplicaHasNoOverhead(t *testing.T) {
 	piece := make([]byte, 64<<10)
 	before := runtime.NumGoroutine()
 	w, err := s.pool.Create(context.Background(), 0, 64<<20, nil)
-	must(t, err)
+	testutil.Must(t, err)
 	defer w.Abort()
 	allocs := testing.AllocsPerRun(50, func() {
 		_, err := w.Write(piece)
-		must(t, err)
+		testutil.Must(t, err)
 	})
 	// The memory file system allocates as it grows; the device writes 1 MiB at a time or so.
 	if allocs >= 1 {
@@ -412,7 +413,7 @@ func TestDeleteOnABrokenDevice(t *testing.T) {
 	for i := range 30 {
 		refs = append(refs, s.mustPut(blobref.Partition(i), body(uint64(i), 500)))
 	}
-	must(t, s.disks[2].dev.Close())
+	testutil.Must(t, s.disks[2].dev.Close())
 	err := s.pool.Delete(context.Background(), refs...)
 	var left *blobpool.DeleteError
 	if !errors.As(err, &left) || len(left.Refs) == 0 {

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
@@ -79,34 +80,34 @@ func newSetupStall(t testing.TB, n, replicas int, stall time.Duration) *setup {
 	t.Helper()
 	s := &setup{t: t, disks: make(map[blobref.DeviceID]*disk)}
 	b, err := ring.New(ring.Config{Power: 6, Replicas: replicas, Window: time.Hour})
-	must(t, err)
+	testutil.Must(t, err)
 	devs := make(map[blobref.DeviceID]blobpool.Device)
 	for range n {
 		id, err := b.Add(ring.Device{Weight: 1})
-		must(t, err)
+		testutil.Must(t, err)
 		d := &disk{mem: vfs.NewMem()}
 		d.dev, err = blob.Open(context.Background(), blob.Options{
 			FS: errorfs.Wrap(d.mem, d), Dir: fmt.Sprint("dev", id), Device: id, Reserve: -1, SegmentSize: 128 << 20, Preallocate: 1 << 20,
 		})
-		must(t, err)
+		testutil.Must(t, err)
 		s.disks[id] = d
 		devs[id] = blobpool.Local{Device: d.dev}
 	}
 	r, _, err := b.Build(time.Now(), 1)
-	must(t, err)
+	testutil.Must(t, err)
 	cfg := blobpool.DefaultConfig()
 	if stall > 0 {
 		cfg.StallTimeout = stall
 	}
 	s.pool, err = blobpool.New(cfg, r, devs)
-	must(t, err)
+	testutil.Must(t, err)
 	s.pool.OnDamage(func(d blobpool.Damage) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.damage = append(s.damage, d)
 	})
 	t.Cleanup(func() {
-		must(t, s.pool.Close())
+		testutil.Must(t, s.pool.Close())
 		for _, d := range s.disks {
 			d.reads.Store(nil)
 			if err := d.dev.Close(); err != nil && d.failing.Load() == nil {
@@ -115,13 +116,6 @@ func newSetupStall(t testing.TB, n, replicas int, stall time.Duration) *setup {
 		}
 	})
 	return s
-}
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func body(seed uint64, n int) []byte {
@@ -151,7 +145,7 @@ func (s *setup) put(part blobref.Partition, data []byte) (blobref.Ref, error) {
 func (s *setup) mustPut(part blobref.Partition, data []byte) blobref.Ref {
 	s.t.Helper()
 	ref, err := s.put(part, data)
-	must(s.t, err)
+	testutil.Must(s.t, err)
 	return ref
 }
 
@@ -183,17 +177,6 @@ func (s *setup) holders(ref blobref.Ref) (ids []blobref.DeviceID) {
 	}
 	slices.Sort(ids)
 	return ids
-}
-
-func (s *setup) eventually(what string, f func() bool) {
-	s.t.Helper()
-	for range 500 {
-		if f() {
-			return
-		}
-		time.Sleep(10 * time.Millisecond)
-	}
-	s.t.Fatalf("never: %s", what)
 }
 
 func (s *setup) damages() []blobpool.Damage {

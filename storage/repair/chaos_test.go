@@ -122,7 +122,7 @@ func (mc *machine) passClean(what string) {
 	deadline := time.Now().Add(testutil.Timeout)
 	for {
 		res, err := mc.rep.ReplicateOnce(mc.ctx)
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		if res.Clean() {
 			return
 		}
@@ -154,7 +154,7 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 		d.Weight = 0.5 + rng.Float64()
 		d.Node = fmt.Sprint("n", rng.IntN(2))
 		id, _, err := mc.m.AddDevice(mc.ctx, d)
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		return fmt.Sprint("add ", id)
 	case 1:
 		mc.change(func(b *ring.Builder) error { return b.SetWeight(pick.ID, 0.5+rng.Float64()) })
@@ -171,7 +171,7 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 				mc.t.Fatalf("device %d: %v", pick.ID, err)
 			}
 			_, err = mc.rep.ReplicateOnce(mc.ctx)
-			must(mc.t, err)
+			testutil.Must(mc.t, err)
 		}
 	case 3:
 		// The device dies with all it has. Before that, every blob must have more than this copy.
@@ -180,7 +180,7 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 		mc.change(func(b *ring.Builder) error { return b.Fail(pick.ID) })
 		mc.passClean("rebuild")
 		_, err := mc.m.RemoveDevice(mc.ctx, pick.ID, false)
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		return fmt.Sprint("fail and remove ", pick.ID)
 	default:
 		// A device that is gone for a while misses writes and deletions.
@@ -190,7 +190,7 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 		mc.mu.Lock()
 		mc.disks[pick.Hint] = fs
 		mc.mu.Unlock()
-		must(mc.t, mc.m.Reopen(mc.ctx, pick.ID))
+		testutil.Must(mc.t, mc.m.Reopen(mc.ctx, pick.ID))
 		mc.passClean("after a reopen")
 		return fmt.Sprint("away and back ", pick.ID)
 	}
@@ -200,8 +200,8 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 func (mc *machine) pull(d ring.Device) {
 	mc.t.Helper()
 	dev, err := mc.m.Pool().RemoveDevice(mc.ctx, d.ID)
-	must(mc.t, err)
-	must(mc.t, dev.Close())
+	testutil.Must(mc.t, err)
+	testutil.Must(mc.t, dev.Close())
 	mc.mu.Lock()
 	mc.disks[d.Hint] = nil
 	mc.mu.Unlock()
@@ -225,7 +225,7 @@ func TestRandomChangesUnderTraffic(t *testing.T) {
 			tr.end()
 			mc.rep.Stop()
 			_, err := mc.rep.CollectOnce(mc.ctx, time.Now())
-			must(t, err)
+			testutil.Must(t, err)
 			mc.settle()
 			mc.checkPlaced(tr.want)
 			// What was deleted while a device was away may be back as an orphan, but nothing else is left.
@@ -234,7 +234,7 @@ func TestRandomChangesUnderTraffic(t *testing.T) {
 				mc.live.dead[ref.ID] = tr.want[ref] == nil
 			}
 			_, err = mc.rep.CollectOrphansOnce(mc.ctx, time.Now().Add(48*time.Hour))
-			must(t, err)
+			testutil.Must(t, err)
 			for _, u := range mc.m.Pool().Usage() {
 				t.Logf("device %d: %d blobs", u.Device.ID, u.Blob.Blobs)
 			}

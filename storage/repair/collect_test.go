@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/repair"
@@ -33,16 +34,16 @@ func TestCollector(t *testing.T) {
 	refs := slices.Concat(on[1][:4], on[2][:8])
 	pool := mc.m.Pool()
 	down, err := pool.RemoveDevice(mc.ctx, 1)
-	must(t, err)
+	testutil.Must(t, err)
 	for i := 0; i < 10; i += 2 {
 		mc.src.add(refs[i], refs[i+1])
 	}
 	res, err := mc.rep.CollectOnce(mc.ctx, time.Now())
-	must(t, err)
+	testutil.Must(t, err)
 	if res.Entries != 3 || res.Blobs != 6 || res.Postponed != 2 || mc.src.left() != 2 {
 		t.Errorf("%+v, %d left", res, mc.src.left())
 	}
-	must(t, pool.AddDevice(down))
+	testutil.Must(t, pool.AddDevice(down))
 	for i, ref := range refs {
 		_, err := mc.get(ref)
 		if deleted := i >= 4 && i < 10; deleted != errors.Is(err, blobpool.ErrNotFound) {
@@ -53,7 +54,7 @@ func TestCollector(t *testing.T) {
 		}
 	}
 	_, err = mc.rep.CollectOnce(mc.ctx, time.Now())
-	must(t, err)
+	testutil.Must(t, err)
 	if mc.src.left() != 0 {
 		t.Errorf("%d entries left", mc.src.left())
 	}
@@ -73,16 +74,16 @@ func TestCollectorWaitsForDevicesThatAreDown(t *testing.T) {
 	refs := refsOf(mc.fill(1))
 	mc.settle()
 	dev, err := mc.m.Pool().RemoveDevice(mc.ctx, 2)
-	must(t, err)
+	testutil.Must(t, err)
 	mc.src.add(refs...)
 	res, err := mc.rep.CollectOnce(mc.ctx, time.Now())
-	must(t, err)
+	testutil.Must(t, err)
 	if res.Entries != 0 || mc.src.left() != 1 {
 		t.Errorf("%+v", res)
 	}
-	must(t, mc.m.Pool().AddDevice(dev))
+	testutil.Must(t, mc.m.Pool().AddDevice(dev))
 	_, err = mc.rep.CollectOnce(mc.ctx, time.Now())
-	must(t, err)
+	testutil.Must(t, err)
 	if mc.src.left() != 0 || len(mc.replicas(refs[0])) != 0 {
 		t.Errorf("%d entries left, copies on %v", mc.src.left(), mc.replicas(refs[0]))
 	}
@@ -95,20 +96,20 @@ func TestOrphans(t *testing.T) {
 	mc.live.dead = map[blobref.ID]bool{refs[0].ID: true, refs[1].ID: true}
 
 	young, err := mc.rep.CollectOrphansOnce(mc.ctx, time.Now())
-	must(t, err)
+	testutil.Must(t, err)
 	if young != (repair.OrphanResult{}) {
 		t.Errorf("within the grace period: %+v", young)
 	}
 	later := time.Now().Add(25 * time.Hour)
 	mc.live.err = errors.New("store is down")
 	res, err := mc.rep.CollectOrphansOnce(mc.ctx, later)
-	must(t, err)
+	testutil.Must(t, err)
 	if res.Removed != 0 || res.Unknown != 10 {
 		t.Errorf("owner cannot be asked: %+v", res)
 	}
 	mc.live.err = nil
 	res, err = mc.rep.CollectOrphansOnce(mc.ctx, later)
-	must(t, err)
+	testutil.Must(t, err)
 	if res.Removed != 2 || res.Checked != 10 {
 		t.Errorf("%+v", res)
 	}
@@ -134,8 +135,8 @@ func TestCompactionReturnsSpace(t *testing.T) {
 		delete(want, ref)
 	}
 	_, err := mc.rep.CollectOnce(mc.ctx, time.Now())
-	must(t, err)
-	must(t, mc.rep.CompactOnce(mc.ctx))
+	testutil.Must(t, err)
+	testutil.Must(t, mc.rep.CompactOnce(mc.ctx))
 	after := mc.m.Pool().Usage()[0].Blob.Disk
 	if after > before*2/3 || mc.rep.Counters().CompactReclaimed.Load() == 0 {
 		t.Errorf("disk %d -> %d, reclaimed %d", before, after, mc.rep.Counters().CompactReclaimed.Load())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
@@ -21,37 +22,37 @@ var wounds = []struct {
 }{
 	{"flip", false, func(mc *machine, _ vfs.FS, _ string, file vfs.File) {
 		st, err := file.Stat()
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		b := make([]byte, 1)
 		for off := int64(5000); off < st.Size(); off += 30_000 {
 			_, err := file.ReadAt(b, off)
-			must(mc.t, err)
+			testutil.Must(mc.t, err)
 			b[0] ^= 1
 			_, err = file.WriteAt(b, off)
-			must(mc.t, err)
+			testutil.Must(mc.t, err)
 		}
 	}},
 	{"zero", false, func(mc *machine, _ vfs.FS, _ string, file vfs.File) {
 		st, err := file.Stat()
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		_, err = file.WriteAt(make([]byte, st.Size()), 0)
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 	}},
 	{"truncate", true, func(mc *machine, fs vfs.FS, path string, file vfs.File) {
 		st, err := file.Stat()
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		b := make([]byte, st.Size()/3)
 		_, err = file.ReadAt(b, 0)
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		f, err := fs.Create(path, vfs.WriteCategoryUnspecified)
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		_, err = f.Write(b)
-		must(mc.t, err)
-		must(mc.t, f.Sync())
-		must(mc.t, f.Close())
+		testutil.Must(mc.t, err)
+		testutil.Must(mc.t, f.Sync())
+		testutil.Must(mc.t, f.Close())
 	}},
 	{"delete", true, func(mc *machine, fs vfs.FS, path string, _ vfs.File) {
-		must(mc.t, fs.Remove(path))
+		testutil.Must(mc.t, fs.Remove(path))
 	}},
 }
 
@@ -85,7 +86,7 @@ func TestOneOfThreeDevicesIsDamaged(t *testing.T) {
 					}
 				}
 				res, err := mc.rep.AuditOnce(mc.ctx)
-				must(t, err)
+				testutil.Must(t, err)
 				c := mc.rep.Counters()
 				if res.Unrepairable != 0 || c.Repaired.Load() != res.Repaired || !restart && res.Corrupt == 0 {
 					t.Errorf("repaired %d: audit says %+v", c.Repaired.Load(), res)
@@ -95,7 +96,7 @@ func TestOneOfThreeDevicesIsDamaged(t *testing.T) {
 					mc.stop()
 					mc.start()
 					_, err := mc.rep.AuditOnce(mc.ctx)
-					must(t, err)
+					testutil.Must(t, err)
 				} else if res.Unreadable != 0 {
 					t.Errorf("%+v", res)
 				}
@@ -129,7 +130,7 @@ func TestDamageMetByReadsIsRepairedAtOnce(t *testing.T) {
 	}
 	mc.rep.Stop()
 	_, err := mc.rep.AuditOnce(mc.ctx)
-	must(t, err)
+	testutil.Must(t, err)
 	mc.settle() // Stop may have come between setting aside and refilling: a pass finds what is missing
 	mc.checkPlaced(want)
 }
@@ -154,7 +155,7 @@ func TestSingleDeviceReportsDamageAndKeepsTheReplica(t *testing.T) {
 		t.Fatal("no damage done")
 	}
 	res, err := mc.rep.AuditOnce(mc.ctx)
-	must(t, err)
+	testutil.Must(t, err)
 	c := mc.rep.Counters()
 	if res.Unrepairable < int64(bad) || res.Repaired != 0 || c.Quarantined.Load() != 0 || c.Lost.Load() != res.Unrepairable {
 		t.Errorf("%d bad: %+v, lost %d", bad, res, c.Lost.Load())
@@ -172,7 +173,7 @@ func TestTheLastReplicasAreKept(t *testing.T) {
 	mc.wound(1, wounds[1].hurt)
 	mc.wound(2, wounds[1].hurt)
 	res, err := mc.rep.AuditOnce(mc.ctx)
-	must(t, err)
+	testutil.Must(t, err)
 	if res.Unrepairable != int64(2*len(want)) || mc.rep.Counters().Quarantined.Load() != 0 {
 		t.Errorf("%+v", res)
 	}

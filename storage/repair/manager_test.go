@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -32,7 +33,7 @@ func TestDrainAndRemove(t *testing.T) {
 		t.Fatalf("empty %v, %v", empty, err)
 	}
 	_, err := mc.m.RemoveDevice(mc.ctx, 2, false)
-	must(t, err)
+	testutil.Must(t, err)
 	mc.settle()
 	mc.checkPlaced(want)
 	if _, ok := mc.m.Ring().Device(2); ok || len(mc.m.Pool().Attached()) != 3 {
@@ -45,7 +46,7 @@ func TestAddDevice(t *testing.T) {
 	want := mc.fill(30)
 	for i, path := range []string{"b", "c", "d"} {
 		id, _, err := mc.m.AddDevice(mc.ctx, mc.newDisk(path))
-		must(t, err)
+		testutil.Must(t, err)
 		if id != blobref.DeviceID(i+2) {
 			t.Errorf("id %d", id)
 		}
@@ -69,15 +70,15 @@ func TestFailedDeviceIsRebuilt(t *testing.T) {
 	want := mc.fill(30)
 	mc.settle()
 	dev, err := mc.m.Pool().RemoveDevice(mc.ctx, 3) // pulled out
-	must(t, err)
-	must(t, dev.Close())
+	testutil.Must(t, err)
+	testutil.Must(t, dev.Close())
 	data := body(99, 5000)
 	want[mc.mustPut(data)] = data // the others go on
 	mc.change(func(b *ring.Builder) error { return b.Fail(3) })
 	mc.settle()
 	mc.checkPlaced(want)
 	_, err = mc.m.RemoveDevice(mc.ctx, 3, false)
-	must(t, err)
+	testutil.Must(t, err)
 	mc.settle()
 	mc.checkPlaced(want)
 }
@@ -90,8 +91,8 @@ func TestBrokenDeviceIsMarkedFailed(t *testing.T) {
 	want := mc.fill(20)
 	mc.settle()
 	dev, err := mc.m.Pool().RemoveDevice(mc.ctx, 1)
-	must(t, err)
-	must(t, dev.Close())
+	testutil.Must(t, err)
+	testutil.Must(t, dev.Close())
 	mc.rep.Start()
 	deadline := time.Now().Add(60 * time.Second)
 	for {
@@ -124,7 +125,7 @@ func TestRestartWithADiskMissing(t *testing.T) {
 	data := body(77, 70_000)
 	want[mc.mustPut(data)] = data
 	mc.disks["disk1"] = disk
-	must(t, mc.m.Reopen(mc.ctx, 2))
+	testutil.Must(t, mc.m.Reopen(mc.ctx, 2))
 	mc.settle()
 	mc.checkPlaced(want)
 }
@@ -138,7 +139,7 @@ func TestDrainToAFaultyDisk(t *testing.T) {
 	before := mc.m.Pool().Usage()[0].Blob.Blobs
 	for range 3 {
 		res, err := mc.rep.ReplicateOnce(mc.ctx)
-		must(t, err)
+		testutil.Must(t, err)
 		if res.Clean() || res.Left < before {
 			t.Errorf("%+v: %d blobs are still to move", res, before)
 		}
@@ -155,11 +156,11 @@ func TestDrainToAFaultyDisk(t *testing.T) {
 		}
 	}
 	mc.setFaulty("disk1", false)
-	must(t, mc.m.Reopen(mc.ctx, 2))
+	testutil.Must(t, mc.m.Reopen(mc.ctx, 2))
 	mc.settle()
 	mc.checkPlaced(want)
 	_, err := mc.m.RemoveDevice(mc.ctx, 1, false)
-	must(t, err)
+	testutil.Must(t, err)
 	mc.checkPlaced(want)
 }
 
@@ -182,7 +183,7 @@ func TestRestartAfterOtherCommits(t *testing.T) {
 		b := new(kv.Batch)
 		b.Put([]byte{'x', byte(i)}, nil)
 		_, err := mc.store.Commit(mc.ctx, kv.Control, b)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	mc.start()
 	mc.settle()
@@ -196,7 +197,7 @@ func TestRemoveWhileReading(t *testing.T) {
 	ref := mc.mustPut(data)
 	mc.settle()
 	r, err := mc.m.Pool().Open(mc.ctx, ref)
-	must(t, err)
+	testutil.Must(t, err)
 	id := r.Device()
 	mc.change(func(b *ring.Builder) error { return b.Drain(id) })
 	mc.settle()
@@ -209,7 +210,7 @@ func TestRemoveWhileReading(t *testing.T) {
 	if _, err := r.ReadAt(got, 0); err != nil || !bytes.Equal(got, data) {
 		t.Errorf("read went wrong: %v", err)
 	}
-	must(t, r.Close())
+	testutil.Must(t, r.Close())
 	mc.checkPlaced(map[blobref.Ref][]byte{ref: data})
 }
 
@@ -219,7 +220,7 @@ func TestConcurrentChanges(t *testing.T) {
 	cfg := mc.cfg
 	cfg.OpenDevice = func(context.Context, ring.Device) (blobpool.Device, error) { return nil, nil }
 	second, err := repair.OpenManager(mc.ctx, cfg)
-	must(t, err)
+	testutil.Must(t, err)
 	defer second.Close()
 	var wg sync.WaitGroup
 	const each = 10
@@ -254,7 +255,7 @@ func TestPlanChangesNothing(t *testing.T) {
 		_, err := b.Add(ring.Device{Weight: 1})
 		return err
 	})
-	must(t, err)
+	testutil.Must(t, err)
 	if len(plan.Moves) == 0 || next.Version() != 2 || mc.m.Ring().Version() != 1 {
 		t.Errorf("%d moves, version %d after %d", len(plan.Moves), next.Version(), mc.m.Ring().Version())
 	}
@@ -277,7 +278,7 @@ func TestCancelledPass(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 	mc.settle()
-	must(t, mc.m.Close())
+	testutil.Must(t, mc.m.Close())
 	if _, err := mc.m.Change(mc.ctx, func(b *ring.Builder) error { return nil }); !errors.Is(err, repair.ErrClosed) {
 		t.Errorf("%v", err)
 	}
@@ -295,7 +296,7 @@ func TestReplicatorKeepsTheReplicaOnASecondNode(t *testing.T) {
 		d.Node, d.Zone = node, d.Name
 		var err error
 		far, _, err = mc.m.AddDevice(mc.ctx, d)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	var refs []blobref.Ref
 	for i := range uint64(60) {
@@ -303,7 +304,7 @@ func TestReplicatorKeepsTheReplicaOnASecondNode(t *testing.T) {
 	}
 	for range 3 {
 		_, err := mc.rep.ReplicateOnce(mc.ctx)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	for _, ref := range refs {
 		if on := mc.replicas(ref); !slices.Contains(on, far) {

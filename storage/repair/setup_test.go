@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 	"go.uber.org/goleak"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobref"
@@ -27,13 +28,6 @@ import (
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
-
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
 
 // machine is a store and disks in memory, and a manager and a repairer over them.
 type machine struct {
@@ -65,7 +59,7 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 	kc := local.Default("kv")
 	kc.FS, kc.Shards, kc.ReserveBytes = vfs.NewMem(), 2, 0
 	store, err := local.Open(kc)
-	must(t, err)
+	testutil.Must(t, err)
 	mc := &machine{t: t, root: root, ctx: ctx, store: store, disks: make(map[string]vfs.FS), faulty: make(map[string]bool), src: &source{}, live: &liveness{}}
 	mc.cfg = repair.ManagerConfig{
 		Store: store, Pool: blobpool.DefaultConfig(),
@@ -82,7 +76,7 @@ func newMachineAt(t testing.TB, root string, devices, replicas int) *machine {
 	mc.start()
 	t.Cleanup(func() {
 		mc.stop()
-		must(t, store.Close())
+		testutil.Must(t, store.Close())
 	})
 	return mc
 }
@@ -130,16 +124,16 @@ func (mc *machine) start() {
 	mc.t.Helper()
 	var err error
 	mc.m, err = repair.OpenManager(mc.ctx, mc.cfg)
-	must(mc.t, err)
+	testutil.Must(mc.t, err)
 	mc.rep, err = repair.New(mc.rcfg, mc.m.Pool(), mc.src, mc.live)
-	must(mc.t, err)
+	testutil.Must(mc.t, err)
 	mc.m.Attach(mc.rep)
 }
 
 func (mc *machine) stop() {
 	mc.t.Helper()
 	mc.rep.Stop()
-	must(mc.t, mc.m.Close())
+	testutil.Must(mc.t, mc.m.Close())
 }
 
 func body(seed uint64, n int) []byte {
@@ -165,7 +159,7 @@ func (mc *machine) put(data []byte) (blobref.Ref, error) {
 func (mc *machine) mustPut(data []byte) blobref.Ref {
 	mc.t.Helper()
 	ref, err := mc.put(data)
-	must(mc.t, err)
+	testutil.Must(mc.t, err)
 	return ref
 }
 
@@ -227,7 +221,7 @@ func (mc *machine) settle() {
 	for range 50 {
 		v := mc.m.Ring().Version()
 		res, err := mc.rep.ReplicateOnce(mc.ctx)
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		if res.Clean() && mc.m.Ring().Version() == v {
 			return
 		}
@@ -239,7 +233,7 @@ func (mc *machine) settle() {
 func (mc *machine) change(f func(*ring.Builder) error) {
 	mc.t.Helper()
 	_, err := mc.m.Change(mc.ctx, f)
-	must(mc.t, err)
+	testutil.Must(mc.t, err)
 }
 
 func (mc *machine) fill(n int) map[blobref.Ref][]byte {
@@ -275,14 +269,14 @@ func (mc *machine) segments(id blobref.DeviceID, f func(path string, file vfs.Fi
 	d, _ := mc.m.Ring().Device(id)
 	fs := mc.disks[d.Hint]
 	names, err := fs.List(filepath.Join(mc.dir(d.Hint), "segments"))
-	must(mc.t, err)
+	testutil.Must(mc.t, err)
 	slices.Sort(names)
 	for _, name := range names {
 		path := filepath.Join(mc.dir(d.Hint), "segments", name)
 		file, err := fs.OpenReadWrite(path, vfs.WriteCategoryUnspecified)
-		must(mc.t, err)
+		testutil.Must(mc.t, err)
 		f(path, file)
-		must(mc.t, file.Close())
+		testutil.Must(mc.t, file.Close())
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blobref"
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
@@ -45,7 +46,7 @@ func TestBalanceWithinOnePercentAtFullSize(t *testing.T) {
 		for change := range 3 {
 			b := r.Edit()
 			if change == 1 {
-				must(t, b.Remove(r.All()[rng.IntN(len(r.All()))].ID))
+				testutil.Must(t, b.Remove(r.All()[rng.IntN(len(r.All()))].ID))
 			} else {
 				add(t, b, ring.Device{Zone: "z0", Node: fmt.Sprint("new", change), Weight: 2})
 			}
@@ -57,17 +58,10 @@ func TestBalanceWithinOnePercentAtFullSize(t *testing.T) {
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func add(t testing.TB, b *ring.Builder, d ring.Device) blobref.DeviceID {
 	t.Helper()
 	id, err := b.Add(d)
-	must(t, err)
+	testutil.Must(t, err)
 	return id
 }
 
@@ -145,7 +139,7 @@ func TestMinimalMovement(t *testing.T) {
 			checkSettled(t, bigger, false)
 
 			b = bigger.Edit()
-			must(t, b.Drain(id))
+			testutil.Must(t, b.Drain(id))
 			drained, moved := converge(t, b, bigger, 9)
 			if bound := total / (n + 1); float64(moved) > float64(bound)*1.02+2 {
 				t.Errorf("2^%d, %d devices: drain moves %d replicas: at least %d needed", power, n, moved, bound)
@@ -156,7 +150,7 @@ func TestMinimalMovement(t *testing.T) {
 			checkSettled(t, drained, false)
 
 			b = drained.Edit()
-			must(t, b.Remove(id))
+			testutil.Must(t, b.Remove(id))
 			if _, moved := converge(t, b, drained, 10); moved != 0 {
 				t.Errorf("removing an empty device moves %d replicas", moved)
 			}
@@ -180,24 +174,24 @@ func change(t testing.TB, b *ring.Builder, rng *rand.Rand) string {
 		d.Node = fmt.Sprint(d.Zone, "n", rng.IntN(3))
 		return fmt.Sprint("add ", add(t, b, d))
 	case op == 2:
-		must(t, b.Remove(pick.ID))
+		testutil.Must(t, b.Remove(pick.ID))
 		return fmt.Sprint("remove ", pick.ID)
 	case op == 3:
-		must(t, b.Fail(pick.ID))
+		testutil.Must(t, b.Fail(pick.ID))
 		return fmt.Sprint("fail ", pick.ID)
 	case op == 4:
-		must(t, b.Drain(pick.ID))
+		testutil.Must(t, b.Drain(pick.ID))
 		return fmt.Sprint("drain ", pick.ID)
 	case op == 5:
-		must(t, b.Activate(pick.ID))
+		testutil.Must(t, b.Activate(pick.ID))
 		return fmt.Sprint("activate ", pick.ID)
 	case op == 6:
 		n := 1 + rng.IntN(4)
-		must(t, b.SetReplicas(n))
+		testutil.Must(t, b.SetReplicas(n))
 		return fmt.Sprint("replicas ", n)
 	default:
 		w := 0.5 + rng.Float64()*3
-		must(t, b.SetWeight(pick.ID, w))
+		testutil.Must(t, b.SetWeight(pick.ID, w))
 		return fmt.Sprintf("weight %d %.2f", pick.ID, w)
 	}
 }
@@ -217,11 +211,11 @@ func TestRandomChanges(t *testing.T) {
 			if errors.Is(err, ring.ErrNoPlace) {
 				continue
 			}
-			must(t, err)
+			testutil.Must(t, err)
 			checkStep(t, r, next, plan)
 			enc := next.Append(nil)
 			dec, err := ring.Decode(enc)
-			must(t, err)
+			testutil.Must(t, err)
 			if !bytes.Equal(dec.Append(nil), enc) {
 				t.Fatal("encoding does not survive a round trip")
 			}
@@ -243,7 +237,7 @@ func TestWindowHoldsPartitionsStill(t *testing.T) {
 	b := r.Edit()
 	add(t, b, ring.Device{Zone: "z0", Node: "z0n0", Weight: 6})
 	r2, plan, err := b.Build(epoch, 1)
-	must(t, err)
+	testutil.Must(t, err)
 	if len(plan.Moves) == 0 {
 		t.Fatal("nothing moved")
 	}
@@ -252,9 +246,9 @@ func TestWindowHoldsPartitionsStill(t *testing.T) {
 		moved[m.Partition] = true
 	}
 	b = r2.Edit()
-	must(t, b.Drain(1))
+	testutil.Must(t, b.Drain(1))
 	r3, plan3, err := b.Build(epoch.Add(59*time.Minute), 2)
-	must(t, err)
+	testutil.Must(t, err)
 	for _, m := range plan3.Moves {
 		if moved[m.Partition] {
 			t.Fatalf("partition %d moved again within the window", m.Partition)
@@ -265,13 +259,13 @@ func TestWindowHoldsPartitionsStill(t *testing.T) {
 	}
 	// A failed device is replaced whatever the window says.
 	b = r3.Edit()
-	must(t, b.Fail(2))
+	testutil.Must(t, b.Fail(2))
 	r4, _, err := b.Build(epoch.Add(59*time.Minute), 3)
-	must(t, err)
+	testutil.Must(t, err)
 	checkRing(t, r4)
 	// After the window the drain goes on.
 	r5, _, err := r4.Edit().Build(epoch.Add(3*time.Hour), 4)
-	must(t, err)
+	testutil.Must(t, err)
 	if n := r5.Report().Devices[0].Replicas; n != 0 {
 		t.Errorf("drained device still holds %d replicas", n)
 	}
@@ -282,9 +276,9 @@ func TestSameSeedSameRing(t *testing.T) {
 		r := build(t, ring.Config{Power: 10, Replicas: 3}, cluster{3, 2, 2, []float64{1, 3}}.list(), 42)
 		b := r.Edit()
 		add(t, b, ring.Device{Zone: "z9", Node: "n", Weight: 2})
-		must(t, b.Fail(3))
+		testutil.Must(t, b.Fail(3))
 		r, _, err := b.Build(epoch, 43)
-		must(t, err)
+		testutil.Must(t, err)
 		return r.Append(nil)
 	}
 	if !bytes.Equal(run(), run()) {
@@ -362,10 +356,10 @@ func TestEncodingSize(t *testing.T) {
 		r := build(t, ring.Config{Power: 16, Replicas: 3, Window: time.Hour}, equalDevices(n), 1)
 		for i := range 4 {
 			b := r.Edit()
-			must(t, b.SetWeight(r.All()[i%n].ID, 1.5+float64(i)))
+			testutil.Must(t, b.SetWeight(r.All()[i%n].ID, 1.5+float64(i)))
 			var err error
 			r, _, err = b.Build(epoch.Add(time.Duration(i)*time.Minute), 1)
-			must(t, err)
+			testutil.Must(t, err)
 		}
 		enc := r.Append(nil)
 		t.Logf("%d devices: %d bytes", n, len(enc))
@@ -385,7 +379,7 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 	b, err := ring.New(ring.DefaultConfig())
-	must(t, err)
+	testutil.Must(t, err)
 	if _, _, err := b.Build(epoch, 1); !errors.Is(err, ring.ErrNoPlace) {
 		t.Errorf("no devices: %v", err)
 	}
@@ -396,7 +390,7 @@ func TestRefusals(t *testing.T) {
 		t.Errorf("drain of nothing: %v", err)
 	}
 	id := add(t, b, ring.Device{Weight: 1})
-	must(t, b.Drain(id))
+	testutil.Must(t, b.Drain(id))
 	if _, _, err := b.Build(epoch, 1); !errors.Is(err, ring.ErrNoPlace) {
 		t.Errorf("only device drained: %v", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/idempotency"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -46,9 +47,9 @@ func newPlan(tb testing.TB, host Driver) *plan {
 	}
 	tb.Cleanup(nets.Close)
 	p := &plan{tb, newHostNetwork(tb, nets, host), store, nets, ""}
-	p.must(nets.Ensure(tb.Context(), account))
+	testutil.Must(p, nets.Ensure(tb.Context(), account))
 	g, err := nets.CreateGroup(tb.Context(), account, network.GroupSpec{Name: "g", Description: "g"})
-	p.must(err)
+	testutil.Must(p, err)
 	p.group = g.ID
 	return p
 }
@@ -58,13 +59,6 @@ func newHostNetwork(tb testing.TB, nets *network.Service, host Driver) *Network 
 	a := New(tb.Context(), host, Config{Host: "host-1", Network: nets, Logger: slog.New(slog.DiscardHandler)})
 	tb.Cleanup(a.batches.Wait)
 	return a
-}
-
-func (p *plan) must(err error) {
-	p.Helper()
-	if err != nil {
-		p.Fatal(err)
-	}
 }
 
 // launch makes the interfaces of n instances, in some zone, each in the groups that are given. It returns the
@@ -84,13 +78,13 @@ func (p *plan) launchFor(account string, n int, zone string, groups ...string) [
 			id := ids.New(ids.Instance)
 			_, err := tx.CreateInterface(network.InterfaceSpec{Zone: zone, Groups: groups, AutoPublic: new(false),
 				Attach: &network.Attach{Instance: id, DeleteOnTermination: true}})
-			p.must(err)
+			testutil.Must(p, err)
 			instances = append(instances, id)
 		}
 		tx.Flush()
 		res, err := p.store.Commit(p.Context(), kv.Control, b)
-		p.must(err)
-		p.must(p.nets.Await(p.Context(), res.Index))
+		testutil.Must(p, err)
+		testutil.Must(p, p.nets.Await(p.Context(), res.Index))
 	}
 	return instances
 }
@@ -100,7 +94,7 @@ func (p *plan) allow(group string, port int) {
 	p.Helper()
 	_, err := p.nets.Authorize(p.Context(), account, group, false,
 		[]network.RuleSpec{{Protocol: "tcp", From: &port, To: &port, IPv4: "0.0.0.0/0"}}, nil)
-	p.must(err)
+	testutil.Must(p, err)
 }
 
 // recorder is a host's network that notes what it is told.
@@ -150,7 +144,7 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	apply := func(flip map[string]bool, calls int) {
 		t.Helper()
 		before := len(r.applied)
-		p.must(p.apply(ctx, flip))
+		testutil.Must(p, p.apply(ctx, flip))
 		if n := len(r.applied) - before; n != calls {
 			t.Errorf("applied %d times, want %d", n, calls)
 		}
@@ -179,7 +173,7 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	// Another address shows, though all else of the interface is said as before.
 	nic := p.nets.InterfacesOf(i[0])[0]
 	before := r.last()
-	p.must(p.nets.ModifyInterface(ctx, account, nic.ID, network.InterfaceChange{SourceDestCheck: new(false)}))
+	testutil.Must(p, p.nets.ModifyInterface(ctx, account, nic.ID, network.InterfaceChange{SourceDestCheck: new(false)}))
 	apply(nil, 1)
 	for k, n := range r.last().Interfaces {
 		if n.AnySource != (n.ID == nic.ID) || n.Addresses[0] != before.Interfaces[k].Addresses[0] ||
@@ -284,13 +278,13 @@ func BenchmarkRuleOfMany(b *testing.B) {
 			}
 			p := newPlan(b, host)
 			b.Cleanup(func() {
-				p.must(host.Remove(context.Background(), p.nets.Groups(account)[0].VPC))
+				testutil.Must(p, host.Remove(context.Background(), p.nets.Groups(account)[0].VPC))
 				_, err := host.Sweep(context.Background())
-				p.must(err)
-				p.must(host.Close())
+				testutil.Must(p, err)
+				testutil.Must(p, host.Close())
 			})
 			own, err := p.nets.CreateGroup(b.Context(), account, network.GroupSpec{Name: "own", Description: "of one"})
-			p.must(err)
+			testutil.Must(p, err)
 			instances := p.launch(many/2, "us-east-1a", p.group)
 			instances = append(instances, p.launch(many-many/2-1, "us-east-1b", p.group)...)
 			one := p.launch(1, "us-east-1a", p.group, own.ID)[0]
@@ -298,12 +292,12 @@ func BenchmarkRuleOfMany(b *testing.B) {
 			for _, id := range instances {
 				flip[id] = true
 			}
-			p.must(p.apply(b.Context(), flip))
+			testutil.Must(p, p.apply(b.Context(), flip))
 			for id := range flip {
 				e := p.nets.InterfacesOf(id)[0]
 				_, err := host.PrepareTap(b.Context(), e.VPC, e.ID)
-				p.must(err)
-				p.must(host.Plug(b.Context(), e.VPC, e.ID))
+				testutil.Must(p, err)
+				testutil.Must(p, host.Plug(b.Context(), e.VPC, e.ID))
 			}
 			follow, stop := context.WithCancel(b.Context())
 			var work sync.WaitGroup
@@ -329,7 +323,7 @@ func BenchmarkRuleOfMany(b *testing.B) {
 						port := 80
 						_, err := p.nets.Revoke(b.Context(), account, group, false,
 							[]network.RuleSpec{{Protocol: "tcp", From: &port, To: &port, IPv4: "0.0.0.0/0"}}, nil)
-						p.must(err)
+						testutil.Must(p, err)
 						settled()
 						b.StartTimer()
 					}
@@ -339,7 +333,7 @@ func BenchmarkRuleOfMany(b *testing.B) {
 			b.Run("member", func(b *testing.B) {
 				for k := 0; b.Loop(); k++ {
 					groups := [][]string{{p.group, own.ID}, {p.group}}[k%2]
-					p.must(p.nets.ModifyInterface(b.Context(), account, joins.ID,
+					testutil.Must(p, p.nets.ModifyInterface(b.Context(), account, joins.ID,
 						network.InterfaceChange{Groups: groups}))
 					settled()
 				}
@@ -353,14 +347,14 @@ func TestUnplugIgnoresFailuresOfOtherVPCs(t *testing.T) {
 	r := &recorder{}
 	p := newPlan(t, r)
 	const other = "222222222222"
-	p.must(p.nets.Ensure(t.Context(), other))
+	testutil.Must(p, p.nets.Ensure(t.Context(), other))
 	mine, others := p.launch(2, "us-east-1a", p.group), p.launchFor(other, 1, "us-east-1a")
-	p.must(p.apply(t.Context(), map[string]bool{mine[0]: true, mine[1]: true}))
+	testutil.Must(p, p.apply(t.Context(), map[string]bool{mine[0]: true, mine[1]: true}))
 	r.fail, r.failFor = errors.New("busy"), p.nets.InterfacesOf(others[0])[0].VPC
 	if err := p.apply(t.Context(), map[string]bool{others[0]: true}); !errors.Is(err, r.fail) {
 		t.Errorf("a failure is told as %v", err)
 	}
-	p.must(p.Unplug(t.Context(), mine[0]))
+	testutil.Must(p, p.Unplug(t.Context(), mine[0]))
 	if err := p.apply(t.Context(), map[string]bool{mine[0]: true}); !errors.Is(err, r.fail) {
 		t.Errorf("a failure is told as %v", err)
 	}
@@ -378,10 +372,10 @@ func TestNamesAndACLs(t *testing.T) {
 	ctx := t.Context()
 	first := p.launch(1, "us-east-1a", p.group)[0]
 	sub := p.nets.InterfacesOf(first)[0].Subnet
-	p.must(p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{HostnameType: new(network.ResourceName)}))
-	p.must(p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{ResourceNameA: new(true)}))
+	testutil.Must(p, p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{HostnameType: new(network.ResourceName)}))
+	testutil.Must(p, p.nets.ModifySubnet(ctx, account, sub, network.SubnetChange{ResourceNameA: new(true)}))
 	second := p.launch(1, "us-east-1a", p.group)[0]
-	p.must(p.apply(ctx, map[string]bool{first: true, second: true}))
+	testutil.Must(p, p.apply(ctx, map[string]bool{first: true, second: true}))
 	for _, i := range r.last().Interfaces {
 		want := map[string]string{p.nets.InterfacesOf(first)[0].ID: "", p.nets.InterfacesOf(second)[0].ID: second}[i.ID]
 		if i.Hostname != want || len(i.Groups) != 1 {
@@ -394,14 +388,14 @@ func TestNamesAndACLs(t *testing.T) {
 	acl := p.nets.Subnet(sub).ACL
 	ping := network.ACLEntry{Number: 50, Egress: true, Protocol: network.ICMP, ICMPType: 8,
 		CIDR: netip.MustParsePrefix("0.0.0.0/0")}
-	p.must(p.nets.CreateACLEntry(ctx, account, acl, ping))
-	p.must(p.apply(ctx, nil))
+	testutil.Must(p, p.nets.CreateACLEntry(ctx, account, acl, ping))
+	testutil.Must(p, p.apply(ctx, nil))
 	if got := r.last().ACLs[sub]; len(got.Ingress) != 1 || len(got.Egress) != 2 || got.Egress[0].Allow ||
 		got.Egress[0].From != 8 || !got.Egress[1].Allow {
 		t.Errorf("ACL %+v", got)
 	}
-	p.must(p.nets.DeleteACLEntry(ctx, account, acl, true, 50))
-	p.must(p.apply(ctx, nil))
+	testutil.Must(p, p.nets.DeleteACLEntry(ctx, account, acl, true, 50))
+	testutil.Must(p, p.apply(ctx, nil))
 	if got := r.last().ACLs; len(got) > 0 {
 		t.Errorf("ACLs %+v", got)
 	}
@@ -412,8 +406,8 @@ func TestHostGetsRoutesAndInterfacesWithoutAnInstance(t *testing.T) {
 	p, ctx := newPlan(t, r), t.Context()
 	nic, err := p.nets.CreateInterface(ctx, account, network.InterfaceSpec{Groups: []string{p.group}},
 		idempotency.Token{})
-	p.must(err)
-	p.must(p.Join(ctx, nic.ID))
+	testutil.Must(p, err)
+	testutil.Must(p, p.Join(ctx, nic.ID))
 	if got := r.last().Interfaces; len(got) != 1 || got[0].ID != nic.ID ||
 		got[0].Addresses[0].IP != nic.Addresses[0].Private {
 		t.Fatalf("after an interface without an instance joined, the host has %+v, want %s", got, nic.ID)
@@ -425,13 +419,13 @@ func TestHostGetsRoutesAndInterfacesWithoutAnInstance(t *testing.T) {
 	if got := r.last().Routes[nic.Subnet]; !slices.Equal(got, want) {
 		t.Errorf("the default subnet has the routes %v, want %v", got, want)
 	}
-	p.must(p.nets.DetachGateway(ctx, account, gateway, nic.VPC))
-	p.must(p.Join(ctx))
+	testutil.Must(p, p.nets.DetachGateway(ctx, account, gateway, nic.VPC))
+	testutil.Must(p, p.Join(ctx))
 	want[0].Target.Kind = netfw.Blackhole
 	if got := r.last().Routes[nic.Subnet]; !slices.Equal(got, want) {
 		t.Errorf("after the gateway was detached, the subnet has the routes %v, want %v", got, want)
 	}
-	p.must(p.Unplug(ctx, nic.ID))
+	testutil.Must(p, p.Unplug(ctx, nic.ID))
 	if !slices.Equal(r.removed, []string{nic.VPC}) {
 		t.Errorf("after the interface left, the host removed %v, want %s", r.removed, nic.VPC)
 	}

@@ -25,6 +25,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 	"github.com/aureole-cloud/aureole/core/ids"
 	"github.com/aureole-cloud/aureole/core/network"
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/netfw"
 	"github.com/aureole-cloud/aureole/netfw/link"
 	"github.com/aureole-cloud/aureole/storage/kv"
@@ -64,7 +65,7 @@ func TestReleasedAddressNeverReachesFormerOwner(t *testing.T) {
 			w.terminate(tn, 0)
 		}
 		for _, e := range w.nets.ElasticIPs(tn.account) {
-			w.must(w.nets.ReleaseAddress(t.Context(), tn.account, e.Allocation))
+			testutil.Must(w, w.nets.ReleaseAddress(t.Context(), tn.account, e.Allocation))
 		}
 	}
 	w.net.fault = "invalid interface"
@@ -153,19 +154,19 @@ func newAddressWorld(t *testing.T) *addressWorld {
 	w.nets, err = network.Open(ctx, network.Config{Store: store, Region: "us-east-1", Limits: network.DefaultLimits(),
 		Zones:      []network.Zone{{Name: "us-east-1a", ID: "use1-az1"}},
 		PublicPool: []netip.Prefix{netip.MustParsePrefix(poolOutside), netip.MustParsePrefix(poolInside)}})
-	w.must(err)
+	testutil.Must(w, err)
 	t.Cleanup(w.nets.Close)
 	for k, text := range []string{"100.65.1.0/24", "10.0.0.0/24"} {
 		owner, block := strings.Repeat(fmt.Sprint(k+1), 12), netip.MustParsePrefix(text)
 		vpc, err := w.nets.CreateVPC(ctx, owner, network.VPCSpec{CIDR: block})
-		w.must(err)
+		testutil.Must(w, err)
 		subnet, err := w.nets.CreateSubnet(ctx, owner, network.SubnetSpec{VPC: vpc.ID, CIDR: block})
-		w.must(err)
+		testutil.Must(w, err)
 		gateway, err := w.nets.CreateGateway(ctx, owner, nil)
-		w.must(err)
-		w.must(w.nets.AttachGateway(ctx, owner, gateway.ID, vpc.ID))
+		testutil.Must(w, err)
+		testutil.Must(w, w.nets.AttachGateway(ctx, owner, gateway.ID, vpc.ID))
 		route := network.RouteSpec{Destination: netip.MustParsePrefix("0.0.0.0/0"), Gateway: gateway.ID}
-		w.must(w.nets.CreateRoute(ctx, owner, vpc.MainTable, route))
+		testutil.Must(w, w.nets.CreateRoute(ctx, owner, vpc.MainTable, route))
 		w.tenants = append(w.tenants, &tenant{account: owner, vpc: vpc.ID, subnet: subnet.ID})
 	}
 	w.restart("")
@@ -183,18 +184,18 @@ func (w *addressWorld) fatalf(format string, args ...any) {
 // restart replaces the agent and the host's network with new ones, which adopt the kernel's state as after a crash.
 func (w *addressWorld) restart(fault string) {
 	if w.net != nil {
-		w.must(w.net.Close())
+		testutil.Must(w, w.net.Close())
 	}
 	host, err := netfw.Open(w.Context(), netfw.Config{})
-	w.must(err)
+	testutil.Must(w, err)
 	w.net = &faultyNetwork{host, fault}
 	w.Network = newHostNetwork(w.TB, w.nets, w.net)
 	w.flips = map[string]bool{}
 	if err := w.apply(w.Context(), maps.Clone(w.running)); fault == "" {
-		w.must(err)
+		testutil.Must(w, err)
 	}
 	w.checkOwners()
-	w.must(w.Sweep(w.Context()))
+	testutil.Must(w, w.Sweep(w.Context()))
 }
 
 func (w *addressWorld) hostStep() {
@@ -277,7 +278,7 @@ func (w *addressWorld) tenantStep(tn *tenant) {
 		what, err = "disassociates", w.nets.DisassociateAddress(ctx, tn.account, eip.Association)
 	case call >= 10 && eip != nil:
 		if eip.Association != "" {
-			w.must(w.nets.DisassociateAddress(ctx, tn.account, eip.Association))
+			testutil.Must(w, w.nets.DisassociateAddress(ctx, tn.account, eip.Association))
 		}
 		what, err = "releases", w.nets.ReleaseAddress(ctx, tn.account, eip.Allocation)
 	default:
@@ -297,7 +298,7 @@ func (w *addressWorld) setRunning(instance string, on bool) {
 }
 
 func (w *addressWorld) terminate(tn *tenant, k int) {
-	w.must(w.transact(tn, func(tx *network.Tx) error { return tx.ReleaseInstance(tn.instances[k]) }))
+	testutil.Must(w, w.transact(tn, func(tx *network.Tx) error { return tx.ReleaseInstance(tn.instances[k]) }))
 	w.setRunning(tn.instances[k], false)
 	tn.instances = slices.Delete(tn.instances, k, k+1)
 }
@@ -311,7 +312,7 @@ func (w *addressWorld) transact(tn *tenant, change func(*network.Tx) error) erro
 	}
 	tx.Flush()
 	res, err := w.store.Commit(w.Context(), kv.Control, b)
-	w.must(err)
+	testutil.Must(w, err)
 	return w.nets.Await(w.Context(), res.Index)
 }
 
@@ -339,17 +340,17 @@ func (w *addressWorld) stored() map[addressEntry]bool {
 func (w *addressWorld) kernel() map[addressEntry]bool {
 	all := map[addressEntry]bool{}
 	routes, err := netlink.RouteList(nil, netlink.FAMILY_V4)
-	w.must(err)
+	testutil.Must(w, err)
 	for _, tn := range w.tenants {
 		for _, r := range routes {
 			uplink, err := netlink.LinkByIndex(r.LinkIndex)
-			w.must(err)
+			testutil.Must(w, err)
 			if strings.HasSuffix(uplink.Attrs().Alias, tn.vpc) {
 				all[addressEntry{tn.account, "route", r.Dst.IP.String(), ""}] = true
 			}
 		}
 		names, err := link.Namespaces(netfw.NamespaceName("au", tn.vpc))
-		w.must(err)
+		testutil.Must(w, err)
 		for _, name := range names {
 			w.readMaps(name, tn.account, all)
 		}
@@ -359,15 +360,15 @@ func (w *addressWorld) kernel() map[addressEntry]bool {
 
 func (w *addressWorld) readMaps(namespace, owner string, into map[addressEntry]bool) {
 	ns, err := link.OpenNamespace(namespace)
-	w.must(err)
+	testutil.Must(w, err)
 	defer ns.Close()
 	conn, err := nftables.New(nftables.WithNetNSFd(ns.FD()), nftables.AsLasting())
-	w.must(err)
+	testutil.Must(w, err)
 	defer conn.CloseLasting()
 	table := &nftables.Table{Family: nftables.TableFamilyINet, Name: "aureole"}
 	for _, kind := range []string{"public", "leaving"} {
 		elements, err := conn.GetSetElements(&nftables.Set{Table: table, Name: kind})
-		w.must(err)
+		testutil.Must(w, err)
 		for _, e := range elements {
 			public, private := netip.AddrFrom4([4]byte(e.Key)), netip.AddrFrom4([4]byte(e.Val))
 			if kind == "leaving" {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/blob"
 	"github.com/aureole-cloud/aureole/storage/blobpool"
 	"github.com/aureole-cloud/aureole/storage/blobpool/devicetest"
@@ -15,17 +16,10 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // connect returns a device as another member sees it, and the node that serves it.
 func connect(t *testing.T, local blobpool.Device) (blobpool.Device, *peer.Node) {
 	var net peertest.Network
-	near, far := must(net.Node("near", time.Minute)), must(net.Node("far", time.Minute))
+	near, far := testutil.MustGet(net.Node("near", time.Minute))(t), testutil.MustGet(net.Node("far", time.Minute))(t)
 	remote.Serve(far, func(blobref.DeviceID) (blobpool.Device, func(), bool) { return local, func() {}, true })
 	near.SetNodes(map[string]string{"far": "far"}, nil)
 	d := remote.Open(near, "far", local.ID())
@@ -39,25 +33,25 @@ func TestContract(t *testing.T) {
 
 // Two disks of one machine are a majority of three replicas, but they are lost together.
 func TestWriteNeedsTwoNodes(t *testing.T) {
-	b := must(ring.New(ring.Config{Power: 8, Replicas: 3, Window: time.Hour}))
+	b := testutil.MustGet(ring.New(ring.Config{Power: 8, Replicas: 3, Window: time.Hour}))(t)
 	devices := map[blobref.DeviceID]blobpool.Device{}
 	var far *peer.Node
 	for _, node := range []string{"near", "near", "far"} {
 		dir := t.TempDir()
-		id := must(b.Add(ring.Device{Node: node, Name: dir, Hint: dir, Weight: 1}))
-		local := must(blobpool.OpenLocal(t.Context(), blob.Options{Dir: dir, Device: id, Reserve: -1}))
+		id := testutil.MustGet(b.Add(ring.Device{Node: node, Name: dir, Hint: dir, Weight: 1}))(t)
+		local := testutil.MustGet(blobpool.OpenLocal(t.Context(), blob.Options{Dir: dir, Device: id, Reserve: -1}))(t)
 		t.Cleanup(func() { _ = local.Close() })
 		if devices[id] = local; node == "far" {
 			devices[id], far = connect(t, local)
 		}
 	}
 	rg, _, err := b.Build(time.Now(), 1)
-	pool := must(blobpool.New(blobpool.DefaultConfig(), must(rg, err), devices))
+	pool := testutil.MustGet(blobpool.New(blobpool.DefaultConfig(), testutil.MustGet(rg, err)(t), devices))(t)
 	defer pool.Close()
 	var writers [2]*blobpool.Writer
 	for i := range writers {
-		writers[i] = must(pool.Create(t.Context(), 1, 1, nil))
-		must(writers[i].Write([]byte{1}))
+		writers[i] = testutil.MustGet(pool.Create(t.Context(), 1, 1, nil))(t)
+		testutil.MustGet(writers[i].Write([]byte{1}))(t)
 	}
 	if err := writers[0].Commit(t.Context()); err != nil {
 		t.Errorf("commit with both machines: %v", err)

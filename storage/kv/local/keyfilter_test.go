@@ -9,6 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -18,8 +19,8 @@ func TestKeyFilter(t *testing.T) {
 		c := Default("kv")
 		c.FS = vfs.NewMem()
 		st, err := Open(c)
-		must(t, err)
-		t.Cleanup(func() { must(t, st.Close()) })
+		testutil.Must(t, err)
+		t.Cleanup(func() { testutil.Must(t, st.Close()) })
 		return st
 	}
 	// create writes 100 new keys in each way that a commit can.
@@ -37,12 +38,12 @@ func TestKeyFilter(t *testing.T) {
 			b.DeleteRange([]byte("x"), []byte("y"))
 		}
 		_, err := st.Apply(t.Context(), kv.Control, b, position)
-		must(t, err)
+		testutil.Must(t, err)
 	}
 	check := func(st *Store, name string, last uint64) {
 		t.Helper()
 		v, err := st.View(t.Context(), kv.Control)
-		must(t, err)
+		testutil.Must(t, err)
 		defer v.Close()
 		for n := range 100 * last {
 			key := fmt.Append(nil, name, n/100+1, "/", n%100)
@@ -57,9 +58,9 @@ func TestKeyFilter(t *testing.T) {
 	var b kv.Batch
 	b.Put([]byte("x1"), nil) // create deletes it before there is a filter
 	_, err := st.Apply(t.Context(), kv.Control, &b, 0)
-	must(t, err)
+	testutil.Must(t, err)
 	early, err := st.View(t.Context(), kv.Control)
-	must(t, err)
+	testutil.Must(t, err)
 	defer early.Close()
 	for position := range uint64(commits) {
 		create(st, "own", position+1)
@@ -87,11 +88,11 @@ func TestKeyFilter(t *testing.T) {
 		create(other, "other", position+1)
 	}
 	var exported [][2]string
-	must(t, other.Export(kv.Control, func(uint64) error { return nil }, func(key, value []byte) error {
+	testutil.Must(t, other.Export(kv.Control, func(uint64) error { return nil }, func(key, value []byte) error {
 		exported = append(exported, [2]string{string(key), string(value)})
 		return nil
 	}))
-	must(t, st.Import(t.Context(), kv.Control, 2*commits, func() (key, value []byte, err error) {
+	testutil.Must(t, st.Import(t.Context(), kv.Control, 2*commits, func() (key, value []byte, err error) {
 		if len(exported) == 0 {
 			return nil, nil, io.EOF
 		}
@@ -100,11 +101,4 @@ func TestKeyFilter(t *testing.T) {
 		return []byte(row[0]), []byte(row[1]), nil
 	}))
 	check(st, "other", 2*commits)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -184,7 +184,7 @@ func TestPutsAreRefusedBelowTheReserve(t *testing.T) {
 	ctx := context.Background()
 	put(t, st, "a", "1")
 	space(7 << 20)
-	eventually(t, "puts are refused", func() bool { return errors.Is(tryPut(ctx, st, "b", "1"), kv.ErrNoSpace) })
+	testutil.Eventually(t, "puts are refused", func() bool { return errors.Is(tryPut(ctx, st, "b", "1"), kv.ErrNoSpace) })
 	want(t, st, "a", "1")
 	commit := func(build func(*kv.Batch)) error {
 		var b kv.Batch
@@ -210,18 +210,9 @@ func TestPutsAreRefusedBelowTheReserve(t *testing.T) {
 		t.Errorf("just above the reserve: %v", err)
 	}
 	space(20 << 20)
-	eventually(t, "puts go on", func() bool { return tryPut(ctx, st, "b", "1") == nil })
+	testutil.Eventually(t, "puts go on", func() bool { return tryPut(ctx, st, "b", "1") == nil })
 	if st.Err() != nil {
 		t.Errorf("lack of space is a failure: %v", st.Err())
-	}
-}
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for end := time.Now().Add(10 * time.Second); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("never: %s", what)
-		}
 	}
 }
 
@@ -347,7 +338,7 @@ func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 			}
 		}
 	})
-	eventually(t, "commits wait again", func() bool { return st.Usage().Stalls > stalls })
+	testutil.Eventually(t, "commits wait again", func() bool { return st.Usage().Stalls > stalls })
 	if err := st.Close(); err != nil {
 		t.Error(err)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -23,7 +24,7 @@ func TestConcurrentGetsShareCalls(t *testing.T) {
 					b := new(kv.Batch)
 					b.Put(fmt.Append(nil, n), value(n))
 					_, err := c.Commit(t.Context(), kv.Control, b)
-					must(t, err)
+					testutil.Must(t, err)
 				}
 			}
 			time.Sleep(time.Second)

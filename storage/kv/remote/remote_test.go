@@ -13,6 +13,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -127,19 +128,12 @@ func TestContract(t *testing.T) { kvtest.Run(t, openOne) }
 func TestModel(t *testing.T)    { t.Parallel(); kvtest.RunModel(t, openOne, flags) }
 func TestLinear(t *testing.T)   { t.Parallel(); kvtest.RunLinear(t, openOne, flags) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func put(t *testing.T, st kv.Store, key string) kv.Index {
 	t.Helper()
 	b := new(kv.Batch)
 	b.Put([]byte(key), []byte(key))
 	res, err := st.Commit(t.Context(), kv.Control, b)
-	must(t, err)
+	testutil.Must(t, err)
 	return res.Index
 }
 
@@ -147,11 +141,11 @@ func put(t *testing.T, st kv.Store, key string) kv.Index {
 func inThree(t *testing.T, f func(*testing.T, *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c, err := open(vfs.NewMem(), replicated.Default(), "a", "b", "c")
-		must(t, err)
+		testutil.Must(t, err)
 		time.Sleep(20 * time.Second)
 		defer func() {
 			c.net.Cut(nil)
-			must(t, c.Close())
+			testutil.Must(t, c.Close())
 			time.Sleep(time.Minute) // for the goroutines of the Raft library
 		}()
 		f(t, c)
@@ -161,11 +155,11 @@ func inThree(t *testing.T, f func(*testing.T, *cluster)) {
 // Large events are sent compressed: the first watcher gets them from the store, and the second from the server's cache.
 func TestLargeEvents(t *testing.T) {
 	c, err := openOne(vfs.NewMem())
-	must(t, err)
+	testutil.Must(t, err)
 	defer c.Close()
 	from := put(t, c, "first")
 	keeper, err := c.Watch(t.Context(), kv.Control, from)
-	must(t, err)
+	testutil.Must(t, err)
 	defer keeper.Close()
 	var want []kv.Event
 	for n := range 40 { // more than a feed keeps
@@ -177,14 +171,14 @@ func TestLargeEvents(t *testing.T) {
 		}
 		b.Delete(e.Deletes[0])
 		res, err := c.Commit(t.Context(), kv.Control, b)
-		must(t, err)
+		testutil.Must(t, err)
 		_, err = keeper.Next(t.Context())
-		must(t, err)
+		testutil.Must(t, err)
 		e.Index = res.Index
 		want = append(want, e)
 	}
 	late, err := c.Watch(t.Context(), kv.Control, from)
-	must(t, err)
+	testutil.Must(t, err)
 	defer late.Close()
 	for _, e := range want {
 		if got, err := late.Next(t.Context()); err != nil || !reflect.DeepEqual(got, e) {
@@ -196,7 +190,7 @@ func TestLargeEvents(t *testing.T) {
 // An iterator gives the same rows in both directions and after any seek, across the ends of its pages.
 func TestIteratorCrossesPages(t *testing.T) {
 	c, err := openOne(vfs.NewMem())
-	must(t, err)
+	testutil.Must(t, err)
 	defer c.Close()
 	const rows = 300
 	key := func(n int) []byte { return fmt.Appendf(nil, "%04d", n) }
@@ -205,9 +199,9 @@ func TestIteratorCrossesPages(t *testing.T) {
 		b.Put(key(2*n), make([]byte, n%50/49*600<<10)) // some pages end by their size
 	}
 	_, err = c.Commit(t.Context(), 1, b)
-	must(t, err)
+	testutil.Must(t, err)
 	v, err := c.View(t.Context(), 1)
-	must(t, err)
+	testutil.Must(t, err)
 	defer v.Close()
 	it := v.Scan(kv.ScanOptions{})
 	want := func(what string, ok bool, n int) {
@@ -228,18 +222,18 @@ func TestIteratorCrossesPages(t *testing.T) {
 		want("seek before", it.SeekLT(key(2*n)), n-1)
 		want("next", it.Next(), n)
 	}
-	must(t, it.Close())
+	testutil.Must(t, it.Close())
 }
 
 func TestServerWithoutAMajorityIsLeft(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
 		for _, s := range c.servers { // as on all members of a cluster, something watches
 			w, err := s.Watch(t.Context(), kv.Control, 0)
-			must(t, err)
+			testutil.Must(t, err)
 			defer w.Close()
 		}
 		w, err := c.Watch(t.Context(), kv.Control, put(t, c, "before"))
-		must(t, err)
+		testutil.Must(t, err)
 		c.net.Cut(func(from, to string) bool { return from != "client" && (from == "a" || to == "a") })
 		time.Sleep(2 * time.Second)
 		index, began := put(t, c.servers["b"], "meanwhile"), time.Now()
@@ -257,11 +251,11 @@ func TestServerWithoutAMajorityIsLeft(t *testing.T) {
 func TestLostServer(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
 		v, err := c.View(t.Context(), kv.Control)
-		must(t, err)
+		testutil.Must(t, err)
 		defer v.Close()
 		put(t, c, "leaves an idle connection")
 		w, err := c.servers["a"].Watch(t.Context(), kv.Control, c.servers["a"].Index(kv.Control))
-		must(t, err)
+		testutil.Must(t, err)
 		go func() {
 			_, _ = w.Next(t.Context())
 			c.net.Cut(func(from, to string) bool { return from == "client" && to == "a" })
@@ -287,7 +281,7 @@ func TestNoServerResponds(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
 		index := put(t, c, "before")
 		w, err := c.Watch(t.Context(), kv.Control, index)
-		must(t, err)
+		testutil.Must(t, err)
 		c.net.Cut(func(from, _ string) bool { return from == "client" })
 		time.Sleep(5 * time.Second)
 		b := new(kv.Batch)
@@ -300,7 +294,7 @@ func TestNoServerResponds(t *testing.T) {
 		}
 		for _, s := range c.servers {
 			w, err := s.Watch(t.Context(), kv.Control, index)
-			must(t, err)
+			testutil.Must(t, err)
 			defer w.Close()
 		}
 		put(t, c.servers["b"], "meanwhile")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/replicated"
 	"github.com/aureole-cloud/aureole/storage/peer"
@@ -30,16 +31,16 @@ func TestGrowingKeepsWhatWasBeforeTheLog(t *testing.T) {
 		c := newCluster(t, 2, 1)
 		c.disks["a"] = vfs.NewCrashableMem()
 		alone, err := openLocal(c.disks["a"], "a/state", 2)
-		c.must(err)
+		testutil.Must(c.t, err)
 		value := strings.Repeat("x", 10_000) // together several tables
 		for i := range 100 {
-			c.must(put(alone, 1, fmt.Sprint(i), value))
+			testutil.Must(c.t, put(alone, 1, fmt.Sprint(i), value))
 		}
-		c.must(alone.Close())
+		testutil.Must(c.t, alone.Close())
 		c.join("a", "b", "c")
 		c.awaitConvergence()
 		c.cutPower("a", "b", "c")
-		c.must(c.start("b", "c"))
+		testutil.Must(c.t, c.start("b", "c"))
 		for i := range 100 {
 			c.want("b", 1, fmt.Sprint(i), value)
 		}
@@ -49,22 +50,22 @@ func TestGrowingKeepsWhatWasBeforeTheLog(t *testing.T) {
 
 func TestSnapshotReplacesTheStateButNoView(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.testNode("c"), 0, "old", 1))
+		testutil.Must(c.t, put(c.testNode("c"), 0, "old", 1))
 		v, err := c.testNode("c").View(t.Context(), 0)
-		c.must(err)
+		testutil.Must(c.t, err)
 		defer v.Close()
 		w, err := c.testNode("c").Watch(t.Context(), 0, v.Index())
-		c.must(err)
+		testutil.Must(c.t, err)
 		defer w.Close()
 		c.isolate("c")
 		time.Sleep(5 * time.Second)
 		for i := range 50 {
-			c.must(put(c.testNode("a"), 0, "new", i))
+			testutil.Must(c.t, put(c.testNode("a"), 0, "new", i))
 		}
 		b := new(kv.Batch)
 		b.Delete([]byte("old"))
 		_, err = c.testNode("a").Commit(t.Context(), 0, b)
-		c.must(err)
+		testutil.Must(c.t, err)
 		time.Sleep(10 * time.Second)
 		c.net.Cut(nil)
 		c.compare()
@@ -81,7 +82,7 @@ func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		leader, others := c.leader(kv.Control)
 		for n := range 5 {
-			c.must(put(c.testNode(leader), kv.Control, "k", n))
+			testutil.Must(c.t, put(c.testNode(leader), kv.Control, "k", n))
 			time.Sleep(100 * time.Millisecond)
 			for _, id := range others {
 				if got, want := c.testNode(id).Status()[kv.Control].Position, c.testNode(leader).Status()[kv.Control].Position; got != want {
@@ -95,15 +96,15 @@ func TestFollowersLearnOfControlCommitsUnasked(t *testing.T) {
 func TestLargeCommandsAreCompressedOnlyIfAllowed(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		logged := func(value string) (n int) {
-			c.must(put(c.testNode("a"), kv.Control, "k", value))
+			testutil.Must(c.t, put(c.testNode("a"), kv.Control, "k", value))
 			c.want("b", kv.Control, "k", value)
 			v, err := c.testNode("b").cfg.Log.View(t.Context(), kv.Control)
-			c.must(err)
+			testutil.Must(c.t, err)
 			it := v.Scan(kv.ScanOptions{})
 			for ok := it.First(); ok; ok = it.Next() {
 				n = max(n, len(it.Value()))
 			}
-			c.must(errors.Join(it.Close(), v.Close()))
+			testutil.Must(c.t, errors.Join(it.Close(), v.Close()))
 			return n
 		}
 		const size = 50_000
@@ -120,10 +121,10 @@ func TestLargeCommandsAreCompressedOnlyIfAllowed(t *testing.T) {
 
 func TestMinorityRefuses(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.testNode("a"), 0, "k", 1))
+		testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 		c.want("a", 0, "k", 1)
 		c.isolate("a")
-		c.must(put(c.testNode("b"), 0, "k", 2))
+		testutil.Must(c.t, put(c.testNode("b"), 0, "k", 2))
 		if v, err := c.testNode("a").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 			t.Errorf("the old leader reads %q, %v, want ErrUnavailable", v.Data, err)
 		}
@@ -147,7 +148,7 @@ func TestWriteWaitsForReadLeases(t *testing.T) {
 				free := 0
 				for i := range 5 {
 					c.net.Cut(nil)
-					c.must(put(c.testNode("a"), 0, "k", i))
+					testutil.Must(c.t, put(c.testNode("a"), 0, "k", i))
 					time.Sleep(8 * time.Second)
 					c.want("c", 0, "k", i)
 					before := time.Now()
@@ -155,7 +156,7 @@ func TestWriteWaitsForReadLeases(t *testing.T) {
 						free++
 					}
 					between(c)
-					c.must(put(c.testNode("b"), 0, "k", "new"))
+					testutil.Must(c.t, put(c.testNode("b"), 0, "k", "new"))
 					if v, err := c.testNode("c").Get(t.Context(), 0, []byte("k")); err == nil && string(v.Data) != "new" {
 						t.Fatalf("read %q after the next write", v.Data)
 					}
@@ -171,12 +172,12 @@ func TestWriteWaitsForReadLeases(t *testing.T) {
 // An election that fails can leave one member with a later term. It then follows no leader until there is another election.
 func TestNodeWithALaterTermRejoinsAQuietShard(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.testNode("a"), 0, "k", 1))
+		testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 		time.Sleep(5 * time.Second)
 		const opVote, shard = 2, 0
 		request := peer.Message{opVote, shard}.Bytes([]byte(`{"ProtocolVersion":3,"Term":100,"LeadershipTransfer":true}`))
 		_, err := c.testNode("c").cfg.Node.Call(t.Context(), "b", replicated.Method, request)
-		c.must(err)
+		testutil.Must(c.t, err)
 		time.Sleep(5 * time.Second)
 		c.want("b", 0, "k", 1)
 	})
@@ -186,7 +187,7 @@ func TestLostHalfIsRefused(t *testing.T) {
 	for _, half := range []string{"state", "log"} {
 		withThree(t, func(t *testing.T, c *cluster) {
 			c.stop("b")
-			c.must(c.disks["b"].RemoveAll("b/" + half))
+			testutil.Must(c.t, c.disks["b"].RemoveAll("b/"+half))
 			if err := c.start("b"); !errors.Is(err, replicated.ErrMismatch) {
 				t.Errorf("start without the %s: %v, want ErrMismatch", half, err)
 			}
@@ -197,7 +198,7 @@ func TestLostHalfIsRefused(t *testing.T) {
 func TestLeaderWithABrokenDisk(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		c.testNode("a").broken.Store(true)
-		c.must(put(c.testNode("b"), 0, "k", 1))
+		testutil.Must(c.t, put(c.testNode("b"), 0, "k", 1))
 		c.want("c", 0, "k", 1)
 		if err := c.testNode("a").Err(); !errors.Is(err, kv.ErrFailed) {
 			t.Errorf("the member with the broken disk says %v, want ErrFailed", err)
@@ -207,14 +208,14 @@ func TestLeaderWithABrokenDisk(t *testing.T) {
 
 func TestUnreachableNodeBlocksNoChange(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.testNode("a"), 0, "k", 1))
+		testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 		c.cutPower("b")
 		c.join("d")
 		c.setRole("b", replicated.Leaving)
 		c.awaitConvergence()
 		c.cutPower("a")
 		c.want("d", 0, "k", 1)
-		c.must(put(c.testNode("d"), 0, "k", 2))
+		testutil.Must(c.t, put(c.testNode("d"), 0, "k", 2))
 	})
 }
 
@@ -244,13 +245,13 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 
 func TestCompareFindsAReplicaThatDiffers(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.testNode("c"), 0, "k", 1))
+		testutil.Must(c.t, put(c.testNode("c"), 0, "k", 1))
 		for _, want := range []string{"[[a b c]]", "[[a b] [c]]"} {
 			bySum, err := c.testNode("b").Compare(t.Context(), 0)
 			if got := fmt.Sprint(slices.SortedFunc(maps.Values(bySum), slices.Compare)); err != nil || got != want {
 				t.Errorf("equal replicas: %s, %v; want %s", got, err, want)
 			}
-			c.must(put(c.testNode("c").cfg.State, 0, "k", "past the log"))
+			testutil.Must(c.t, put(c.testNode("c").cfg.State, 0, "k", "past the log"))
 		}
 	})
 }
@@ -260,21 +261,21 @@ func TestNodeFromAnOlderCopyElectsNobody(t *testing.T) {
 	for _, ids := range [][]string{{"a", "b", "c"}, {"a", "b"}} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 2, 1, ids...)
-			c.must(put(c.testNode("b"), 1, "k", "old"))
+			testutil.Must(c.t, put(c.testNode("b"), 1, "k", "old"))
 			older := c.disks["b"].CrashClone(vfs.CrashCloneCfg{})
-			c.must(put(c.testNode("b"), 0, "another shard", 1))
+			testutil.Must(c.t, put(c.testNode("b"), 0, "another shard", 1))
 			time.Sleep(5 * time.Second)
 			c.cutPower(ids[2:]...)
-			c.must(put(c.testNode("b"), 1, "k", "new"))
+			testutil.Must(c.t, put(c.testNode("b"), 1, "k", "new"))
 			c.cutPower("a", "b")
 			c.disks["b"] = older
-			c.must(c.start(ids[1:]...))
+			testutil.Must(c.t, c.start(ids[1:]...))
 			for _, id := range c.ids() {
 				if v, err := c.testNode(id).Get(t.Context(), 1, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 					t.Fatalf("member %s reads %q, %v; want ErrUnavailable", id, v.Data, err)
 				}
 			}
-			c.must(c.start("a"))
+			testutil.Must(c.t, c.start("a"))
 			c.awaitConvergence()
 			c.want("b", 1, "k", "new")
 			if len(ids) == 3 { // it votes again
@@ -289,15 +290,15 @@ func TestNodeFromAnOlderCopyElectsNobody(t *testing.T) {
 // As before, but c has heard nothing of b since the copy.
 func TestCopyWithoutAWitnessElectsNobody(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.testNode("b"), 0, "k", "old"))
+		testutil.Must(c.t, put(c.testNode("b"), 0, "k", "old"))
 		c.cutPower("c")
 		older := c.disks["b"].CrashClone(vfs.CrashCloneCfg{})
-		c.must(put(c.testNode("b"), 0, "k", "new"))
+		testutil.Must(c.t, put(c.testNode("b"), 0, "k", "new"))
 		c.cutPower("a", "b")
 		c.disks["b"] = older
 		c.startCopies("b")
 		c.cutPower("b") // it is told only once
-		c.must(c.start("b", "c"))
+		testutil.Must(c.t, c.start("b", "c"))
 		if v, err := c.testNode("c").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 			t.Fatalf("read %q, %v; want ErrUnavailable", v.Data, err)
 		}
@@ -306,7 +307,7 @@ func TestCopyWithoutAWitnessElectsNobody(t *testing.T) {
 		c.want("c", 0, "k", "new")
 		time.Sleep(5 * time.Second)
 		c.cutPower("a", "b")
-		c.must(c.start("b"))
+		testutil.Must(c.t, c.start("b"))
 		c.awaitConvergence()
 		c.want("b", 0, "k", "new")
 	})
@@ -330,7 +331,7 @@ func TestPauseShowsOneMoment(t *testing.T) {
 		for range 10 {
 			time.Sleep(100 * time.Millisecond)
 			var first, second kv.Index
-			c.must(c.testNode("c").Pause(ctx, func() error {
+			testutil.Must(c.t, c.testNode("c").Pause(ctx, func() error {
 				first = c.testNode("c").cfg.State.Index(0)
 				time.Sleep(100 * time.Millisecond)
 				second = c.testNode("c").cfg.State.Index(1)
@@ -351,7 +352,7 @@ func TestLeadershipIsTransferredToANodeWhoseEntriesHang(t *testing.T) {
 			var holding atomic.Bool
 			holding.Store(true)
 			c.net.Cut(func(from, to string) bool { return from == "a" && to == "b" && holding.Load() })
-			c.must(put(c.testNode("a"), 0, "k", 1))
+			testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 			holding.Store(false)
 			c.testNode("a").SetNodes([]replicated.NodeInfo{{ID: "b"}, {ID: "a"}, {ID: "c"}})
 			time.Sleep(8 * time.Second)

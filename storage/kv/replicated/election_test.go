@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
 // The clock is that of synctest, so the times do not depend on the machine. Silence takes longer to notice than a closed
@@ -44,7 +46,7 @@ func TestCandidatesThatMeetNeedOneElection(t *testing.T) {
 			c.lag.Store(int64(70 * time.Millisecond))
 			time.Sleep(time.Second)
 			c.isolate(leader)
-			c.must(put(c.testNode(others[0]), 0, "k", i))
+			testutil.Must(c.t, put(c.testNode(others[0]), 0, "k", i))
 			if term := c.testNode(others[0]).Status()[0].Term; term != before+1 {
 				t.Fatalf("the term went from %d to %d", before, term)
 			}
@@ -60,7 +62,7 @@ func (c *cluster) loseLeader(value int) (read, write time.Duration) {
 	c.awaitConvergence()
 	leader, others := c.leader(0)
 	c.rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
-	c.must(put(c.testNode(leader), 0, "k", value))
+	testutil.Must(c.t, put(c.testNode(leader), 0, "k", value))
 	begun := time.Now()
 	c.isolate(leader)
 	defer c.net.Cut(nil)
@@ -70,6 +72,6 @@ func (c *cluster) loseLeader(value int) (read, write time.Duration) {
 	c.want(others[1], 0, "k", value)
 	read = time.Since(begun)
 	writing.Wait()
-	c.must(err)
+	testutil.Must(c.t, err)
 	return read, write
 }

@@ -107,7 +107,7 @@ func (c *cluster) fault() string {
 	ids := c.ids()
 	c.rng.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	leader, _ := c.leader(kv.Shard(c.rng.IntN(faultShards)))
-	outage := func(stop func(...string), ids ...string) { stop(ids...); last(); c.must(c.start(ids...)) }
+	outage := func(stop func(...string), ids ...string) { stop(ids...); last(); testutil.Must(c.t, c.start(ids...)) }
 	cut := func(f func(from, to string) bool) { c.net.Cut(f); last() }
 	half := ids[:len(ids)/2]
 	faults := []struct {
@@ -141,7 +141,7 @@ func (c *cluster) fault() string {
 			c.disks[ids[0]] = older
 			c.startCopies(ids[0])
 			cut(nil)
-			c.must(c.start(ids[2]))
+			testutil.Must(c.t, c.start(ids[2]))
 			c.awaitConvergence()
 		}},
 		{"join or removal", func() {
@@ -169,7 +169,7 @@ func (c *cluster) judge(history []porcupine.Operation) (byKey [faultKeys][]porcu
 		var applied int64
 		if a.write {
 			if v, err := st.Get(context.Background(), a.shard(), []byte(a.value)); !errors.Is(err, kv.ErrNotFound) {
-				c.must(err)
+				testutil.Must(c.t, err)
 				applied, _ = kv.DecodeCounter(v.Data)
 			}
 			unknown := errors.Is(a.err, kv.ErrUnknownOutcome)

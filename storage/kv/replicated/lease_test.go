@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
@@ -15,7 +16,7 @@ func (c *cluster) readAll(id string, shards kv.Shard, d time.Duration) (waited i
 		for s := range shards {
 			before := time.Now()
 			if _, err := c.testNode(id).Get(c.t.Context(), s, []byte("k")); !errors.Is(err, kv.ErrNotFound) {
-				c.must(err)
+				testutil.Must(c.t, err)
 			}
 			if time.Since(before) > 0 {
 				waited++
@@ -37,7 +38,7 @@ func TestLeasesAreRenewedTogether(t *testing.T) {
 		}
 		for s := range kv.Shard(shards) {
 			c.readAll("c", shards, time.Second)
-			c.must(put(c.testNode("b"), s, "k", "new"))
+			testutil.Must(c.t, put(c.testNode("b"), s, "k", "new"))
 			c.want("c", s, "k", "new")
 		}
 	})
@@ -46,7 +47,7 @@ func TestLeasesAreRenewedTogether(t *testing.T) {
 // A leader that is cut off steps down only after Config.Election. Its lease ends before that.
 func TestLeaderAloneLosesItsLease(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
-		c.must(put(c.testNode("a"), 0, "k", 1))
+		testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 		c.isolate("a")
 		time.Sleep(200 * time.Millisecond)
 		if !c.testNode("a").Leads(0) {

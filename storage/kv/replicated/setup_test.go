@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
+	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/storage/kv"
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 	"github.com/aureole-cloud/aureole/storage/kv/local"
@@ -140,13 +141,6 @@ func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
 	return c
 }
 
-func (c *cluster) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 // ids returns the members that are running.
 func (c *cluster) ids() (ids []string) {
 	c.mu.Lock()
@@ -170,7 +164,7 @@ func (c *cluster) join(ids ...string) {
 			c.disks[id] = vfs.NewCrashableMem()
 		}
 		c.nodes = append(c.nodes, replicated.NodeInfo{ID: id})
-		c.must(c.start(id))
+		testutil.Must(c.t, c.start(id))
 		c.setRole(id, replicated.Eligible)
 	}
 }
@@ -206,7 +200,7 @@ func (c *cluster) start(ids ...string) error {
 
 func (c *cluster) startCopies(ids ...string) {
 	c.copied = true
-	c.must(c.start(ids...))
+	testutil.Must(c.t, c.start(ids...))
 	c.copied = false
 }
 
@@ -281,12 +275,12 @@ func (c *cluster) compare() {
 		states := map[string][]string{}
 		for _, id := range c.ids() {
 			v, err := c.testNode(id).View(context.Background(), s)
-			c.must(err)
+			testutil.Must(c.t, err)
 			rows, it := peer.Message{}.Uint(uint64(v.Index())), v.Scan(kv.ScanOptions{})
 			for ok := it.First(); ok; ok = it.Next() {
 				rows = rows.Bytes(it.Key()).Bytes(it.Value()).Uint(uint64(it.Revision()))
 			}
-			c.must(errors.Join(it.Close(), v.Close()))
+			testutil.Must(c.t, errors.Join(it.Close(), v.Close()))
 			states[string(rows)] = append(states[string(rows)], id)
 		}
 		if len(states) != 1 {
