@@ -243,7 +243,7 @@ func logOperation(r *request) string {
 	return "REST." + r.method + "." + logResource(r)
 }
 
-// logResource returns the last part of the name of an operation.
+// Amazon returns the checksum of a part as the client sent it
 func logResource(r *request) string {
 	switch r.op.sub {
 	case "", "list-type":

@@ -5,10 +5,10 @@ import (
 	"testing"
 )
 
-// TestAllocations limits the number of allocations for a small request, from reading it to writing the response. The limit
+// TestAllocationsPerRequestAreBounded limits the number of allocations for a small request, from reading it to writing the response. The limit
 // includes the few allocations of the client. Every allocation costs time in each of tens of thousands of requests per
 // second.
-func TestAllocations(t *testing.T) {
+func TestAllocationsPerRequestAreBounded(t *testing.T) {
 	f := start(t)
 	f.events.off = true
 	f.bucket("bkt")

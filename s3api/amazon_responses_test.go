@@ -149,9 +149,9 @@ func TestResponsesMatchAmazon(t *testing.T) {
 	}
 }
 
-// TestUnannouncedFraming checks that all operations that read a body refuse aws-chunked framing if x-amz-content-sha256
+// TestUnannouncedFramingIsRefused checks that all operations that read a body refuse aws-chunked framing if x-amz-content-sha256
 // does not announce it (benbjohnson/litestream#889).
-func TestUnannouncedFraming(t *testing.T) {
+func TestUnannouncedFramingIsRefused(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.do("PUT", "/bkt/key", "content")
@@ -178,13 +178,13 @@ func TestUnannouncedFraming(t *testing.T) {
 			read++
 		case op.Name == "CreateMultipartUpload", op.Name == "RenameObject" && a.code() == "InvalidRequest": // has no body
 		default:
-			t.Errorf("%s: %d %s", op.Name, a.status, a.body)
+			t.Errorf("%s: got the unexpected response %d %s", op.Name, a.status, a.body)
 		}
 	}
 	if read < 30 {
 		t.Errorf("%d operations were asked", read)
 	}
 	if a := f.do("GET", "/bkt/key", ""); a.body != "content" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("GetObject: got %d %s, want the unchanged content", a.status, a.body)
 	}
 }

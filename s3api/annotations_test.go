@@ -33,7 +33,7 @@ func TestAnnotationResponses(t *testing.T) {
 	} {
 		want := root + rest + "<AnnotationCount>0</AnnotationCount></ListObjectAnnotationsOutput>"
 		if a := f.do("GET", "/bkt/k?annotation"+query, ""); a.status != 200 || !strings.HasSuffix(strings.ReplaceAll(a.body, "<Annotations></Annotations>", "<Annotations/>"), want) {
-			t.Errorf("%s: %d %s", query, a.status, a.body)
+			t.Errorf("listing annotations with %q: got %d %s, want 200 ending in %s", query, a.status, a.body, want)
 		}
 	}
 	if a := f.do("HEAD", "/bkt/k?annotation", ""); a.status != 405 {
@@ -68,7 +68,7 @@ func TestAnnotationResponses(t *testing.T) {
 		}
 	}
 	if a := f.do("GET", "/bkt/k?annotation&annotationName=n1", ""); a.body != "in place of x" || a.header.Get("ETag") == "" {
-		t.Errorf("%+v", a)
+		t.Errorf("GET of annotation n1: got %+v, want the replaced payload and an ETag", a)
 	}
 }
 
@@ -117,9 +117,9 @@ func TestAnnotationConditions(t *testing.T) {
 	wantCode(t, "a copy of what may be read", err, "")
 }
 
-// TestAnnotationsGoToOtherServers replicates annotations to a second server with the SDK. The second server must support
+// TestAnnotationsAreReplicatedToRemoteServers replicates annotations to a second server with the SDK. The second server must support
 // annotations.
-func TestAnnotationsGoToOtherServers(t *testing.T) {
+func TestAnnotationsAreReplicatedToRemoteServers(t *testing.T) {
 	source, destination := start(t), start(t)
 	src := source.versioned("src")
 	destination.versioned("copies")
@@ -156,7 +156,7 @@ func TestAnnotationsGoToOtherServers(t *testing.T) {
 		})
 	}
 	if a := destination.do("GET", "/copies/new?annotation&annotationName=n", ""); a.body != "carried" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("GET of the replicated annotation: got %d %s, want the payload carried", a.status, a.body)
 	}
 	if written.Load() {
 		t.Error("a server without annotations was sent one, which it takes for an object")

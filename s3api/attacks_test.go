@@ -20,10 +20,10 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestHiddenRequests tests request smuggling. It sends requests whose end a proxy could find at another position than this
+// TestSmuggledRequestsAreNotServed tests request smuggling. It sends requests whose end a proxy could find at another position than this
 // server. Each contains a second request that needs no permission. If the server handled it, the response would go to
 // another client of the proxy. For the forms see RFC 9112, 6 and 11.2.
-func TestHiddenRequests(t *testing.T) {
+func TestSmuggledRequestsAreNotServed(t *testing.T) {
 	f := start(t)
 	open := f.listed("open", "ObjectWriter")
 	_, err := f.client().PutBucketAcl(context.Background(), &s3.PutBucketAclInput{Bucket: open, ACL: "public-read-write"})
@@ -67,13 +67,13 @@ func TestHiddenRequests(t *testing.T) {
 			}
 		}
 	}
-	// Send the second request openly. It must succeed, because otherwise the test would find nothing.
+	// Send the second request on its own. It must succeed, because otherwise the test could not detect smuggling.
 	c := f.dial()
 	_, err = io.WriteString(c, "PUT /open/first HTTP/1.1\r\nHost: "+f.addr+"\r\nContent-Length: 0\r\n\r\n"+hidden)
 	testutil.Must(t, err)
 	for range 2 {
 		if a := c.read("PUT"); a.status != 200 {
-			t.Errorf("%d %s", a.status, a.body)
+			t.Errorf("PUT: got %d %s, want 200", a.status, a.body)
 		}
 	}
 }
@@ -81,8 +81,8 @@ func TestHiddenRequests(t *testing.T) {
 // CloseWrite closes the connection for writing. The response can still be read.
 func (c *conn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 
-// TestWidenedLinks checks that a presigned URL cannot be changed to get anything else, with any escaping.
-func TestWidenedLinks(t *testing.T) {
+// TestPresignedURLsCannotBeWidened checks that a presigned URL cannot be changed to get anything else, with any escaping.
+func TestPresignedURLsCannotBeWidened(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	f.versioned("bkt")
@@ -110,7 +110,7 @@ func TestWidenedLinks(t *testing.T) {
 		"response-content-type=text/html", "response%2Dcontent-type=text/html", "annotation", "x-amz-security-token=x", "X-Amz-Expires=604800", "retention", "torrent"} {
 		for _, q := range []string{query + "&" + more, more + "&" + query, query + "&&" + more, query + "&" + more + "&" + more} {
 			if status, body := ask("GET", "/bkt/a/k", q); status != 403 && status != 400 {
-				t.Errorf("%s: %d %s", more, status, body)
+				t.Errorf("presigned URL with %s added: got %d %s, want 400 or 403", more, status, body)
 			}
 		}
 	}
@@ -128,13 +128,13 @@ func TestWidenedLinks(t *testing.T) {
 		"an unsigned version": {"GET", "/bkt/a/k", query + ";versionId=" + old},
 	} {
 		if status, body := ask(r.method, r.path, r.query); status < 400 {
-			t.Errorf("%s: %d %s", name, status, body)
+			t.Errorf("%s: got %d %s, want an error status", name, status, body)
 		}
 	}
 	// Unsigned headers must not change the request either.
 	for _, h := range []string{"x-amz-copy-source: /bkt/k", "x-amz-acl: public-read", "x-amz-server-side-encryption: AES256", "x-amz-meta-a: b"} {
 		if status, body := ask("GET", "/bkt/a/k", query, h); status == 200 && body != "open" || status < 400 && status != 200 {
-			t.Errorf("%s: %d %s", h, status, body)
+			t.Errorf("presigned URL with header %s: got %d %s, want an error or the signed object", h, status, body)
 		}
 	}
 }
@@ -238,9 +238,9 @@ func (f *fixture) try(row *s3api.Row, bucket, upload, id, secret string) respons
 	return conn.read(row.Method)
 }
 
-// TestOtherAccounts tries every operation on a bucket and an object of another account. The user has all permissions in his
+// TestOtherAccountsAreDeniedEveryOperation tries every operation on a bucket and an object of another account. The user has all permissions in his
 // own account.
-func TestOtherAccounts(t *testing.T) {
+func TestOtherAccountsAreDeniedEveryOperation(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	f.versioned("mine")
@@ -276,7 +276,7 @@ func TestOtherAccounts(t *testing.T) {
 		if row.Method == http.MethodHead && a.status == 403 || a.code() == want && (a.status >= 400 || row.Name == "DeleteObjects") {
 			continue
 		}
-		t.Errorf("%s: %d %s", row.Name, a.status, a.body)
+		t.Errorf("%s by another account: got %d %s, want a refusal", row.Name, a.status, a.body)
 	}
 	if after := state(); after != before {
 		t.Errorf("something changed:\n%s\nwas\n%s", after, before)
@@ -286,9 +286,9 @@ func TestOtherAccounts(t *testing.T) {
 	}
 }
 
-// TestPartsOfOlderVersions reads the parts of completed uploads. An upload ID can refer to an older version. Its ACL must
+// TestPartsOfOlderVersionsUseTheirOwnACL reads the parts of completed uploads. An upload ID can refer to an older version. Its ACL must
 // be checked, not that of the current version.
-func TestPartsOfOlderVersions(t *testing.T) {
+func TestPartsOfOlderVersionsUseTheirOwnACL(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), f.listed("open", "ObjectWriter")
 	f.versioning("open", "Enabled")
@@ -318,9 +318,9 @@ func TestPartsOfOlderVersions(t *testing.T) {
 	}
 }
 
-// TestTagsOfOlderVersions checks requests for an older version that need several permissions. For each of them, conditions
+// TestConditionsUseTagsOfRequestedVersion checks requests for an older version that need several permissions. For each of them, conditions
 // must be evaluated with the tags of this version.
-func TestTagsOfOlderVersions(t *testing.T) {
+func TestConditionsUseTagsOfRequestedVersion(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), f.versioned("bkt")
 	put := func(tag string) *s3.PutObjectOutput {
@@ -362,9 +362,9 @@ func TestTagsOfOlderVersions(t *testing.T) {
 	testutil.Must(t, err)
 }
 
-// TestPoliciesSeeWhatCounts checks that conditions are only evaluated with values that affect the object. Others must be
+// TestConditionsUseOnlyEffectiveValues checks that conditions are only evaluated with values that affect the object. Others must be
 // ignored: headers beside a form, fields that forms do not have, and tags that a copy does not use.
-func TestPoliciesSeeWhatCounts(t *testing.T) {
+func TestConditionsUseOnlyEffectiveValues(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.do("PUT", "/bkt/plain", "x")

@@ -38,7 +38,7 @@ func copyObject(r *request) (*response, error) {
 	if in.ReplaceMetadata {
 		in.Headers, in.Metadata = r.contentHeaders(), r.userMetadata()
 	}
-	in.Headers.WebsiteRedirect = r.header("x-amz-website-redirect-location") // it is never copied, so the directive does not apply to it
+	in.Headers.WebsiteRedirect = r.header("x-amz-website-redirect-location") // the website redirect is never copied, so the directive does not apply to it
 	if in.ReplaceTags {
 		if in.Tags, err = r.taggingHeader(); err != nil {
 			return nil, err

@@ -80,7 +80,7 @@ func (r *request) deleted(x *s3xml.Doc, o *s3xml.DeleteObject, d deletion, quiet
 	if d.err != nil {
 		e := s3err.From(d.err)
 		if e.Code == s3err.InvalidArgument && s3err.Detail(d.err, "ArgumentName") == "versionId" {
-			e = s3err.New(s3err.NoSuchVersion) // in a list, an invalid version ID is only not found
+			e = s3err.New(s3err.NoSuchVersion) // in DeleteObjects, an invalid version ID counts as not found
 		}
 		if e.Cause != nil && e.Status != http.StatusForbidden {
 			r.srv.log.Error("delete", "req", r.id, "bucket", r.bucket, "key", o.Key, "err", e.Cause)

@@ -253,7 +253,7 @@ func TestDialectConditionsAreAtomic(t *testing.T) {
 		case a.status == 200:
 			wrote++
 		case a.status != 412 || a.code() != "PreconditionFailed":
-			t.Errorf("%d %s", a.status, a.body)
+			t.Errorf("concurrent conditional write: got %d %s, want success or 412 PreconditionFailed", a.status, a.body)
 		}
 	}
 	// A completion and a put can both succeed, in this order. The ETag of a multipart upload differs from the one in the

@@ -47,8 +47,8 @@ func (r *request) recordEncryption() {
 	}
 }
 
-// encryption returns the encryption that the headers ask for. An error in them is part of the result, because only
-// principals that may write must see it.
+// encryption returns the encryption that the headers ask for. An error in the headers is part of the result, because
+// only principals that may write may see the error.
 func (r *request) encryption() object.Encryption {
 	if !r.encrypts {
 		return object.Encryption{}

@@ -16,8 +16,8 @@ func md5Header(body string) string {
 	return "Content-MD5: " + base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// TestErrors sends requests with one error each.
-func TestErrors(t *testing.T) {
+// TestInvalidRequestsGetS3Errors sends requests with one error each.
+func TestInvalidRequestsGetS3Errors(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.bucket("full")
@@ -273,8 +273,8 @@ func TestAuthenticationErrors(t *testing.T) {
 	}
 }
 
-// TestHeadErrors checks that responses to HEAD have the status and the IDs of an error, but no body.
-func TestHeadErrors(t *testing.T) {
+// TestHeadErrorsHaveNoBody checks that responses to HEAD have the status and the IDs of an error, but no body.
+func TestHeadErrorsHaveNoBody(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	for target, status := range map[string]int{"/nobody": 404, "/bkt/nothing": 404, "/bkt/k?partNumber=x": 400, "/bkt?acl": 405} {

@@ -221,7 +221,7 @@ func (f *fixture) client(options ...func(*s3.Options)) *s3.Client {
 	}, options...)
 }
 
-// bucket makes a bucket.
+// bucket creates a bucket.
 func (f *fixture) bucket(name string) string {
 	f.t.Helper()
 	_, err := f.client().CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: &name})
@@ -257,7 +257,7 @@ func (c *conn) read(method string) response {
 	c.t.Helper()
 	resp, err := http.ReadResponse(c.br, &http.Request{Method: method})
 	if err != nil {
-		c.t.Fatalf("reading the answer: %v", err)
+		c.t.Fatalf("reading the response: %v", err)
 	}
 	body, err := io.ReadAll(resp.Body)
 	if err != nil {

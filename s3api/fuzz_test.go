@@ -52,11 +52,11 @@ func FuzzRequest(f *testing.F) {
 		go func() { _, _ = io.WriteString(c, r.wire()) }()
 		resp, err := http.ReadResponse(bufio.NewReader(c), &http.Request{Method: method})
 		if err != nil {
-			t.Fatalf("no answer to %q: %v", r.wire(), err)
+			t.Fatalf("no response to %q: %v", r.wire(), err)
 		}
 		defer resp.Body.Close()
 		if response, err := io.ReadAll(resp.Body); err != nil || resp.StatusCode == http.StatusInternalServerError || resp.Header.Get("x-amz-request-id") == "" {
-			t.Errorf("%q: %d %s %v", r.wire(), resp.StatusCode, response, err)
+			t.Errorf("request %q: got %d %s, %v, want a complete response with a request ID and no status 500", r.wire(), resp.StatusCode, response, err)
 		}
 	})
 }

@@ -14,9 +14,10 @@ type outcome struct {
 	err  error
 }
 
-// withKeepAlive runs an operation that may take longer than clients and proxies wait for the first byte. If it ends within
-// Limits.Patience, the response is the usual one. Otherwise status 200 is sent, and white space keeps the connection alive.
-// The result or the error follows as a document. SDKs check the body of these operations for errors for that reason.
+// withKeepAlive runs an operation that may take longer than clients and proxies wait for the first byte. If the
+// operation ends within the keep-alive delay of [Limits], the response is the usual one. Otherwise status 200 is sent,
+// and white space keeps the connection alive. The result or the error follows as a document, which is why SDKs check
+// the body of these operations for errors.
 //
 // f runs in another goroutine. It may use the strings of the request, but not fasthttp's context, and must create its own
 // response. It continues if the client disconnects.

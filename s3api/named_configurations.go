@@ -122,7 +122,7 @@ func checkFilter(f *s3xml.Node) error {
 	return nil
 }
 
-// readNode reads a document and checks it against its description.
+// readNode reads a document and checks it against its schema.
 func (r *request) readNode(root s3xml.Element) (*s3xml.Node, error) {
 	data, err := r.readDocument(r.srv.cfg.Limits.XMLBody, optionalDigest)
 	if err != nil {

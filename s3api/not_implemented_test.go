@@ -8,12 +8,12 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestEventHolds checks that event holds are refused, because they are not implemented. If the header were ignored, the
+// TestEventHoldsAreRefused checks that event holds are refused, because they are not implemented. If the header were ignored, the
 // object would not be protected.
-func TestEventHolds(t *testing.T) {
+func TestEventHoldsAreRefused(t *testing.T) {
 	f := start(t)
 	if a := f.do("PUT", "/held", "", "x-amz-bucket-object-lock-enabled: true"); a.status != 200 {
-		t.Fatalf("%d %s", a.status, a.body)
+		t.Fatalf("CreateBucket with Object Lock: got %d %s, want 200", a.status, a.body)
 	}
 	if a := f.do("PUT", "/held/k", "x", "x-amz-object-lock-event-hold: OFF"); a.status != 200 {
 		t.Errorf("no hold: %d %s", a.status, a.body)
@@ -45,7 +45,7 @@ func TestEventHolds(t *testing.T) {
 		"/held/k?retention&x-id=Put": `<Retention><EventHoldDuration><Years>2</Years></EventHoldDuration></Retention>`,
 	} {
 		if a := f.do("PUT", target, body, md5Header(body)); a.status != 501 || a.code() != "NotImplemented" {
-			t.Errorf("%s: %d %s", target, a.status, a.body)
+			t.Errorf("PUT %s: got %d %s, want 501 NotImplemented", target, a.status, a.body)
 		}
 	}
 	posted := form{file: "x", fields: append([][2]string{{"key", "new"}, {"x-amz-object-lock-event-hold", "ON"}},
@@ -72,22 +72,22 @@ func TestAnnotationDirective(t *testing.T) {
 	f.do("PUT", "/bkt/k?annotation&annotationName=n", "x")
 	for v, count := range map[string]string{"COPY": "1", "EXCLUDE": "0"} {
 		if a := f.do("PUT", "/bkt/"+v, "", source, name+": "+v); a.status != 200 {
-			t.Errorf("%s: %d %s", v, a.status, a.body)
+			t.Errorf("CopyObject with directive %s: got %d %s, want 200", v, a.status, a.body)
 		}
 		if a := f.do("GET", "/bkt/"+v+"?annotation", ""); element(a.body, "AnnotationCount") != count {
-			t.Errorf("%s: %s", v, a.body)
+			t.Errorf("annotations after directive %s: got %s, want a count of %s", v, a.body, count)
 		}
 	}
 	for query, headers := range map[string][]string{"": {source, name + ": copy"}, "?" + name + "=ALL": {source}} {
 		a := f.do("PUT", "/bkt/c"+query, "", headers...)
 		if a.status != 400 || a.code() != "InvalidArgument" || element(a.body, "ArgumentName") != name {
-			t.Errorf("%s %v: %d %s", query, headers, a.status, a.body)
+			t.Errorf("PUT %s with %v: got %d %s, want 400 InvalidArgument for %s", query, headers, a.status, a.body, name)
 		}
 	}
 }
 
-// TestAbortWhenInitiated checks that an upload is only aborted if the initiation time in the request is right.
-func TestAbortWhenInitiated(t *testing.T) {
+// TestAbortChecksInitiationTime checks that an upload is only aborted if the initiation time in the request is right.
+func TestAbortChecksInitiationTime(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	id := element(f.do("POST", "/bkt/k?uploads", "").body, "UploadId")
@@ -97,23 +97,23 @@ func TestAbortWhenInitiated(t *testing.T) {
 		return f.do("DELETE", "/bkt/k?uploadId="+id, "", "x-amz-if-match-initiated-time: "+when)
 	}
 	if a := abort("yesterday"); a.status != 400 || a.code() != "InvalidArgument" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("abort with a malformed time: got %d %s, want 400 InvalidArgument", a.status, a.body)
 	}
 	const layout = "Mon, 02 Jan 2006 15:04:05 GMT"
 	if a := abort(initiated.Add(-time.Second).Format(layout)); a.status != 412 || a.code() != "PreconditionFailed" ||
 		element(a.body, "Condition") != "x-amz-if-match-initiated-time" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("abort with another initiation time: got %d %s, want 412 PreconditionFailed naming the header", a.status, a.body)
 	}
 	if a := f.do("GET", "/bkt/k?uploadId="+id, ""); a.status != 200 {
 		t.Errorf("the upload is gone: %d", a.status)
 	}
 	if a := abort(initiated.Format(layout)); a.status != 204 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("abort with the right initiation time: got %d %s, want 204", a.status, a.body)
 	}
 }
 
-// TestUnknownElements checks that a document with unknown elements is refused as a whole.
-func TestUnknownElements(t *testing.T) {
+// TestUnknownElementsAreRefused checks that a document with unknown elements is refused as a whole.
+func TestUnknownElementsAreRefused(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.do("PUT", "/bkt/k", "x")
@@ -172,10 +172,10 @@ func TestBucketNamespace(t *testing.T) {
 			body = "<CreateBucketConfiguration><LocationConstraint>" + c.location + "</LocationConstraint></CreateBucketConfiguration>"
 		}
 		if a := f.do("PUT", "/"+c.bucket, body, headers...); a.code() != c.code || (a.status == 200) != (c.code == "") {
-			t.Errorf("%+v: %d %s", c, a.status, a.body)
+			t.Errorf("CreateBucket %+v: got %d %s, want code %q", c, a.status, a.body, c.code)
 		}
 	}
 	if a := f.do("PUT", "/"+own+"/k", "x"); a.status != 200 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("PutObject in the account's namespace: got %d %s, want 200", a.status, a.body)
 	}
 }

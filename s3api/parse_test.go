@@ -55,7 +55,7 @@ func TestSplitURI(t *testing.T) {
 		"//h/a":             {"//h/a", ""},
 	} {
 		if p, q := splitURI(in); p != want[0] || q != want[1] {
-			t.Errorf("%s: %q %q", in, p, q)
+			t.Errorf("splitURI(%q) = %q, %q, want %q", in, p, q, want)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func TestParseQuery(t *testing.T) {
 	q, ok := parseQuery("acl&a=1&a=2&b=x%20y+z%2B&=v&%70=%&&c==")
 	want := query{{Name: "acl", Bare: true}, {Name: "a", Value: "1"}, {Name: "a", Value: "2"}, {Name: "b", Value: "x y z+"}, {Value: "v"}, {Name: "p", Value: "%"}, {Name: "c", Value: "="}}
 	if !ok || len(q) != len(want) {
-		t.Fatalf("%v", q)
+		t.Fatalf("parsed query = %v, want %v", q, want)
 	}
 	for i := range want {
 		if q[i] != want[i] {
@@ -80,7 +80,7 @@ func TestParseHeaders(t *testing.T) {
 	fields := parseHeaders("Host: a\r\nX-Amz-Meta-A:  two  words \r\nX:1\nX: 2\r\n folded\r\nEmpty:\r\n\r\n")
 	want := []string{"Host=a", "X-Amz-Meta-A=two  words", "X=1", "X=2 folded", "Empty="}
 	if len(fields) != len(want) {
-		t.Fatalf("%v", fields)
+		t.Fatalf("parsed headers = %v, want %q", fields, want)
 	}
 	for i, w := range want {
 		if got := fields[i].Name + "=" + fields[i].Value; got != w {
@@ -104,7 +104,7 @@ func TestParseCopySource(t *testing.T) {
 	} {
 		b, k, v, err := parseCopySource(in)
 		if err != nil || b != want[0] || k != want[1] || v != want[2] {
-			t.Errorf("%s: %q %q %q %v", in, b, k, v, err)
+			t.Errorf("parseCopySource(%q) = %q, %q, %q, %v, want %q", in, b, k, v, err, want)
 		}
 	}
 	for _, in := range []string{"", "/", "b", "b/", "/b/", "//k", "b/%ff", "b/k?versionId=", "arn:aws:s3:us-east-1:1:accesspoint/x/object/k"} {
@@ -137,7 +137,7 @@ func TestParseRange(t *testing.T) {
 func TestETags(t *testing.T) {
 	got := parseETags(`"a", W/"b,c" ,bare, *,`)
 	if want := "a|b,c|bare|*"; strings.Join(got, "|") != want {
-		t.Errorf("%q", got)
+		t.Errorf("parseETags = %q, want %s", got, want)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestOperationTable(t *testing.T) {
 	}
 }
 
-func TestIDs(t *testing.T) {
+func TestRequestIDs(t *testing.T) {
 	s := newIDs()
 	seen := map[string]bool{}
 	for range 10_000 {
@@ -226,7 +226,7 @@ func FuzzTarget(f *testing.F) {
 		}
 		got, err := parseTarget(host, path, domains)
 		if err == nil && (!utf8.ValidString(got.key) || strings.Contains(got.key, "\x00") || got.bucket == "" && got.key != "") {
-			t.Errorf("%q %q: %+v", host, uri, got)
+			t.Errorf("parseTarget(%q, %q) = %+v, want a UTF-8 key without NUL, and no key without a bucket", host, uri, got)
 		}
 		if got.hostBucket != "" && !strings.HasPrefix(strings.ToLower(host), got.hostBucket+".s3.example.org") {
 			t.Errorf("%q: bucket %q", host, got.hostBucket)
@@ -240,7 +240,7 @@ func FuzzRange(f *testing.F) {
 	f.Fuzz(func(t *testing.T, v string) {
 		r := parseRange(v)
 		if r.First < 0 || r.Last < 0 || r.Kind == object.RangeFromTo && r.First > r.Last {
-			t.Errorf("%q: %+v", v, r)
+			t.Errorf("parseRange(%q) = %+v, want ordered bounds that are not negative", v, r)
 		}
 	})
 }
@@ -251,7 +251,7 @@ func FuzzCopySource(f *testing.F) {
 	f.Fuzz(func(t *testing.T, v string) {
 		b, k, _, err := parseCopySource(v)
 		if err == nil && (b == "" || k == "" || strings.Contains(b, "/") || !utf8.ValidString(k)) {
-			t.Errorf("%q: %q %q", v, b, k)
+			t.Errorf("parseCopySource(%q) = %q, %q, want a bucket without a slash and a UTF-8 key", v, b, k)
 		}
 	})
 }

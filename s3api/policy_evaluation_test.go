@@ -14,7 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A bucket policy that names its own account admits no user by itself. One that an earlier version has stored still does.
+// A bucket policy that names its own account does not by itself grant access to that account's users. A policy that an
+// earlier version of the program stored still does.
 func TestBucketPolicyOfEarlierVersion(t *testing.T) {
 	f := start(t)
 	ctx, b := t.Context(), f.versioned("bkt")

@@ -115,7 +115,7 @@ func TestPostObject(t *testing.T) {
 	for name, m := range map[string]form{"v4": v4, "v2": v2, "large": big} {
 		a := send(m)
 		if a.status != 204 || a.body != "" || a.header.Get("ETag") == "" || !strings.HasSuffix(a.header.Get("Location"), "/forms/user%2Fmy%20photo.jpg") {
-			t.Errorf("%s: %d %s %v", name, a.status, a.body, a.header)
+			t.Errorf("%s: got %d %s %v, want 204 with an ETag and the object's Location", name, a.status, a.body, a.header)
 		}
 		g := f.do("GET", "/forms/user/my%20photo.jpg", "")
 		if g.body != m.file || g.header.Get("Content-Type") != "image/jpeg" || g.header.Get("x-amz-meta-tag") != "=?UTF-8?B?w7w=?=" {
@@ -186,9 +186,9 @@ func unescapeXML(s string) string {
 	return strings.NewReplacer("&quot;", `"`, "&lt;", "<", "&gt;", ">", "&amp;", "&").Replace(s)
 }
 
-// TestPostObjectOfWholeBuffers uploads files that end exactly at the end of a buffer. Then the server reads again after the
+// TestPostObjectEndingAtBufferBoundary uploads files that end exactly at the end of a buffer. Then the server reads again after the
 // end of the file.
-func TestPostObjectOfWholeBuffers(t *testing.T) {
+func TestPostObjectEndingAtBufferBoundary(t *testing.T) {
 	f := start(t)
 	f.bucket("whole")
 	m := form{fields: append([][2]string{{"key", "k"}, {"x-amz-checksum-crc32", ""}},
@@ -211,8 +211,8 @@ func TestPostObjectOfWholeBuffers(t *testing.T) {
 	}
 }
 
-// TestPostObjectAndAccess checks that conditions of bucket policies and ACLs use the fields of forms like headers.
-func TestPostObjectAndAccess(t *testing.T) {
+// TestPostObjectFieldsAreAuthorizedLikeHeaders checks that conditions of bucket policies and ACLs use the fields of forms like headers.
+func TestPostObjectFieldsAreAuthorizedLikeHeaders(t *testing.T) {
 	f := start(t)
 	f.listed("shared-forms", "ObjectWriter")
 	f.putPolicy("shared-forms", `{"Effect":"Allow","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::shared-forms/*",

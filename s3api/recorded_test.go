@@ -35,7 +35,7 @@ func TestCopyOntoItself(t *testing.T) {
 		"redirect":                       {itself("plain", "x-amz-website-redirect-location: /there"), ""},
 	} {
 		if c.got.code() != c.code {
-			t.Errorf("%s: %d %s", name, c.got.status, c.got.body)
+			t.Errorf("%s: got %d %s, want code %q", name, c.got.status, c.got.body, c.code)
 		}
 	}
 	h := f.do("HEAD", "/plain/key", "").header // of the last copy, which changed the redirect
@@ -81,9 +81,9 @@ func (f *fixture) put(t *testing.T, target, body string, header ...string) respo
 	return a
 }
 
-// TestUploadOverDeleted checks the completion of an upload with If-None-Match. If the object was deleted after the upload
+// TestConditionalCompletionConflictsAfterDelete checks the completion of an upload with If-None-Match. If the object was deleted after the upload
 // began, Amazon returns a conflict, although the key has no object.
-func TestUploadOverDeleted(t *testing.T) {
+func TestConditionalCompletionConflictsAfterDelete(t *testing.T) {
 	f := start(t)
 	f.bucket("unversioned")
 	f.bucket("versioned")
@@ -117,9 +117,9 @@ func TestUploadOverDeleted(t *testing.T) {
 	}
 }
 
-// TestRefusalsInOrder checks which error Amazon returns if a request has several. A missing bucket comes first. An invalid
+// TestErrorPrecedenceMatchesAmazon checks which error Amazon returns if a request has several. A missing bucket comes first. An invalid
 // grantee comes before disabled ACLs.
-func TestRefusalsInOrder(t *testing.T) {
+func TestErrorPrecedenceMatchesAmazon(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.put(t, "/bkt/key", "body")
@@ -205,13 +205,13 @@ func TestChecksumOfCompletion(t *testing.T) {
 		a := f.do("POST", "/bkt/key?uploadId="+id, fmt.Sprintf("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>%s</ETag>%s</Part></CompleteMultipartUpload>",
 			etag, c.listed), c.sent...)
 		if a.code() != c.code || element(a.body, "Message") != c.message {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want code %q and message %q", name, a.status, a.body, c.code, c.message)
 		}
 	}
 }
 
-// TestWords checks which elements Amazon's errors contain, and which not.
-func TestWords(t *testing.T) {
+// TestErrorElementsMatchAmazon checks which elements Amazon's errors contain, and which not.
+func TestErrorElementsMatchAmazon(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.put(t, "/lck", "", "x-amz-bucket-object-lock-enabled: true")
@@ -252,7 +252,7 @@ func TestWords(t *testing.T) {
 	// ListBuckets returns the regions of buckets only if the request has parameters.
 	for target, want := range map[string]bool{"/": false, "/?max-buckets=5": true, "/?prefix=b": true, "/?bucket-region=us-east-1": true} {
 		if a := f.do("GET", target, ""); strings.Contains(a.body, "<BucketRegion>us-east-1</BucketRegion>") != want || !strings.Contains(a.body, "<Name>bkt</Name>") {
-			t.Errorf("%s: %s", target, a.body)
+			t.Errorf("GET %s: got %s, want bucket bkt, with BucketRegion: %t", target, a.body, want)
 		}
 	}
 }
@@ -309,15 +309,15 @@ func TestLocationOfNewBuckets(t *testing.T) {
 	}
 }
 
-// TestTagsOfNothing checks the error for the tags of a missing key. Only for GET, the Key element also contains the name of
+// TestTaggingOfMissingKeyFails checks the error for the tags of a missing key. Only for GET, the Key element also contains the name of
 // the bucket.
-func TestTagsOfNothing(t *testing.T) {
+func TestTaggingOfMissingKeyFails(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	for method, want := range map[string]string{"GET": "bkt/none", "PUT": "none", "DELETE": "none"} {
 		body := map[string]string{"PUT": "<Tagging><TagSet></TagSet></Tagging>"}[method]
 		if a := f.do(method, "/bkt/none?tagging", body); a.code() != "NoSuchKey" || element(a.body, "Key") != want {
-			t.Errorf("%s: %d %s", method, a.status, a.body)
+			t.Errorf("%s of the tags of a missing object: got %d %s, want NoSuchKey for %q", method, a.status, a.body, want)
 		}
 	}
 }

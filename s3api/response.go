@@ -249,7 +249,8 @@ func (t *tracked) Read(p []byte) (int, error) {
 // WriteTo passes the connection to the body, which can then write its blocks without an additional copy.
 func (t *tracked) WriteTo(w io.Writer) (int64, error) {
 	if t.body == nil {
-		// fasthttp sends this with chunked encoding and calls Read. This is only in case that it changes.
+		// fasthttp sends this body with chunked encoding and calls Read. This code is only a fallback in case fasthttp
+		// changes.
 		return io.Copy(w, struct{ io.Reader }{t})
 	}
 	t.to = clientWriter{w: w}

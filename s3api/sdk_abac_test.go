@@ -46,10 +46,10 @@ func (f *fixture) tag(bucket, tag string) error {
 	return err
 }
 
-// TestTagsOfBucketsDecide checks every operation with a policy that requires a certain tag of the bucket. The operation
+// TestBucketTagsControlAccess checks every operation with a policy that requires a certain tag of the bucket. The operation
 // must be allowed if the bucket has this tag. It must be denied if the tag has another value or is missing, or if access
 // control by tags is disabled. Source: Amazon S3 User Guide, "Using tags with S3 general purpose buckets".
-func TestTagsOfBucketsDecide(t *testing.T) {
+func TestBucketTagsControlAccess(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	_, key, err := f.iam.CreateUser(ctx, "mia", iam.CreateUserOptions{AccountID: testAccount})
@@ -152,9 +152,9 @@ func TestTagsOfBucketsInPolicies(t *testing.T) {
 	wantCode(t, "when the tags decide nothing", party{Client: c}.put(red, "k", ""), "")
 }
 
-// TestTagsOfBucketsDecideLater checks that the tags of buckets also matter for what the server does later: replication and
+// TestBucketTagsControlReplicationAndLogDelivery checks that the tags of buckets also matter for what the server does later: replication and
 // the delivery of logs.
-func TestTagsOfBucketsDecideLater(t *testing.T) {
+func TestBucketTagsControlReplicationAndLogDelivery(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	f.versioned("src")
@@ -186,9 +186,9 @@ func TestTagsOfBucketsDecideLater(t *testing.T) {
 	testutil.Must(t, deliver())
 }
 
-// TestTagsThatDecideChangeByControl checks that only the tagging actions of S3 Control can change the tags of a bucket
+// TestABACTagsChangeOnlyThroughS3Control checks that only the tagging actions of S3 Control can change the tags of a bucket
 // while they control access. Amazon's responses are recorded in public projects.
-func TestTagsThatDecideChangeByControl(t *testing.T) {
+func TestABACTagsChangeOnlyThroughS3Control(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	b := aws.String(f.bucket("bkt"))
@@ -228,7 +228,7 @@ func TestTagsThatDecideChangeByControl(t *testing.T) {
 	}
 	testutil.Must(t, f.tag("bkt", "b=2"))
 	if got, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: b}); err != nil || len(got.TagSet) != 2 {
-		t.Errorf("%+v %v", got, err)
+		t.Errorf("GetBucketTagging = %+v %v, want 2 tags", got, err)
 	}
 	f.abac("bkt", "Disabled")
 	status("Disabled")

@@ -36,7 +36,7 @@ func wantCode(t *testing.T, what string, err error, code string) {
 	t.Helper()
 	switch {
 	case code == "" && err != nil:
-		t.Errorf("%s: %v", what, err)
+		t.Errorf("%s: got %v, want success", what, err)
 	case code != "" && (err == nil || errorCode(err) != code):
 		t.Errorf("%s: %v, want %s", what, err, code)
 	}
@@ -98,7 +98,7 @@ func TestBucketPolicyDocument(t *testing.T) {
 	wantCode(t, "get of a deleted one", err, "NoSuchBucketPolicy")
 }
 
-func TestBucketPolicyDecides(t *testing.T) {
+func TestBucketPolicyControlsAccess(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("decides"))
 	other, account := f.stranger("other")
@@ -185,8 +185,8 @@ func TestBucketPolicyDecides(t *testing.T) {
 	testutil.Must(t, err)
 	f.bucket("decides")
 	_, err = c.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
-	wantCode(t, "policy of a bucket made anew", err, "NoSuchBucketPolicy")
-	wantCode(t, "put into a bucket made anew", put(other, "red"), "AccessDenied")
+	wantCode(t, "policy of a recreated bucket", err, "NoSuchBucketPolicy")
+	wantCode(t, "put into a recreated bucket", put(other, "red"), "AccessDenied")
 }
 
 func TestPublicAccessBlock(t *testing.T) {
@@ -271,16 +271,16 @@ func TestCORS(t *testing.T) {
 		status                       int
 		allow, methods               string
 	}{
-		"preflight":                  {"OPTIONS", "http://a.example.com", "PUT", "x-amz-date, Content-Type", 200, "http://a.example.com", "GET, PUT"},
-		"preflight, any origin":      {"OPTIONS", "http://other", "GET", "", 200, "*", "GET"},
-		"preflight, other header":    {"OPTIONS", "http://a.example.com", "PUT", "x-other", 403, "", ""},
-		"preflight, other method":    {"OPTIONS", "http://other", "PUT", "", 403, "", ""},
-		"preflight without origin":   {"OPTIONS", "", "PUT", "", 400, "", ""},
-		"preflight without method":   {"OPTIONS", "http://other", "", "", 400, "", ""},
-		"answer":                     {"GET", "http://a.example.com", "", "", 404, "http://a.example.com", "GET, PUT"},
-		"answer, any origin":         {"GET", "http://other", "", "", 404, "*", "GET"},
-		"answer to a foreign delete": {"DELETE", "http://other", "", "", 204, "", ""},
-		"answer without origin":      {"GET", "", "", "", 404, "", ""},
+		"preflight":                    {"OPTIONS", "http://a.example.com", "PUT", "x-amz-date, Content-Type", 200, "http://a.example.com", "GET, PUT"},
+		"preflight, any origin":        {"OPTIONS", "http://other", "GET", "", 200, "*", "GET"},
+		"preflight, other header":      {"OPTIONS", "http://a.example.com", "PUT", "x-other", 403, "", ""},
+		"preflight, other method":      {"OPTIONS", "http://other", "PUT", "", 403, "", ""},
+		"preflight without origin":     {"OPTIONS", "", "PUT", "", 400, "", ""},
+		"preflight without method":     {"OPTIONS", "http://other", "", "", 400, "", ""},
+		"answer":                       {"GET", "http://a.example.com", "", "", 404, "http://a.example.com", "GET, PUT"},
+		"response, any origin":         {"GET", "http://other", "", "", 404, "*", "GET"},
+		"response to a foreign delete": {"DELETE", "http://other", "", "", 204, "", ""},
+		"response without origin":      {"GET", "", "", "", 404, "", ""},
 	} {
 		var header []string
 		for name, v := range map[string]string{"Origin": tc.origin, "Access-Control-Request-Method": tc.ask, "Access-Control-Request-Headers": tc.headers} {
@@ -294,11 +294,11 @@ func TestCORS(t *testing.T) {
 		}
 		a := send(tc.method, "/cors/key", "", header...)
 		if a.status != tc.status || a.header.Get("Access-Control-Allow-Origin") != tc.allow || a.header.Get("Access-Control-Allow-Methods") != tc.methods {
-			t.Errorf("%s: %d %v", name, a.status, a.header)
+			t.Errorf("%s: got %d %v, want %d with allowed origin %q and methods %q", name, a.status, a.header, tc.status, tc.allow, tc.methods)
 		}
 		if named := tc.allow != "" && tc.allow != "*"; named != (a.header.Get("Access-Control-Allow-Credentials") == "true") ||
 			named != (a.header.Get("Access-Control-Max-Age") == "60") || named != (a.header.Get("Access-Control-Expose-Headers") == "ETag, x-amz-version-id") {
-			t.Errorf("%s: %v", name, a.header)
+			t.Errorf("%s: got headers %v, want credentials, max age and exposed headers exactly for a named origin", name, a.header)
 		}
 		if (tc.allow != "") != strings.Contains(a.header.Get("Vary"), "Origin") {
 			t.Errorf("%s: Vary %q", name, a.header.Get("Vary"))
@@ -334,9 +334,9 @@ func TestCORS(t *testing.T) {
 	}
 }
 
-// TestAbsenceAndListing checks that only requests with permission to list a key get 404 if it does not exist. The
+// TestMissingKeyIsRevealedOnlyWithListPermission checks that only requests with permission to list a key get 404 if it does not exist. The
 // permission to read it does not matter.
-func TestAbsenceAndListing(t *testing.T) {
+func TestMissingKeyIsRevealedOnlyWithListPermission(t *testing.T) {
 	f := start(t)
 	f.bucket("absent")
 	f.putPolicy("absent", `{"Effect":"Allow","Principal":"*","Action":"s3:ListBucket","Resource":"arn:aws:s3:::absent","Condition":{"StringLike":{"s3:prefix":"open/*"}}},
@@ -371,6 +371,6 @@ func TestExpectIsAuthorized(t *testing.T) {
 	_, err := fmt.Fprintf(c, "PUT /expect/k HTTP/1.1\r\nHost: %s\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n", f.addr)
 	testutil.Must(t, err)
 	if a := c.read("PUT"); a.status != 403 {
-		t.Errorf("answer %d", a.status)
+		t.Errorf("got the unexpected status %d", a.status)
 	}
 }

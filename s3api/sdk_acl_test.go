@@ -128,7 +128,7 @@ func TestCannedACLs(t *testing.T) {
 	wantCode(t, "delete by the bucket's owner", err, "")
 }
 
-func TestGrants(t *testing.T) {
+func TestACLGrants(t *testing.T) {
 	f := start(t)
 	ctx, c, alice, bob := context.Background(), f.client(), f.party("alice"), f.party("bob")
 	_, root := f.iam.Root()
@@ -201,7 +201,7 @@ func TestGrants(t *testing.T) {
 	wantCode(t, "the owner's root without any grant", err, "")
 }
 
-func TestOwnership(t *testing.T) {
+func TestObjectOwnership(t *testing.T) {
 	f := start(t)
 	ctx, c, alice := context.Background(), f.client(), f.party("alice")
 	mine := party{Client: c}

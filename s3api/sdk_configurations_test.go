@@ -29,17 +29,17 @@ func TestSDKNamedConfigurations(t *testing.T) {
 	testutil.Must(t, err)
 	if p, ok := a.AnalyticsConfiguration.Filter.(*types.AnalyticsFilterMemberPrefix); !ok || p.Value != "p" ||
 		aws.ToString(a.AnalyticsConfiguration.StorageClassAnalysis.DataExport.Destination.S3BucketDestination.Prefix) != "x" {
-		t.Errorf("%+v", a.AnalyticsConfiguration)
+		t.Errorf("analytics configuration = %+v, want filter prefix p and export prefix x", a.AnalyticsConfiguration)
 	}
 	l, err := c.ListBucketAnalyticsConfigurations(ctx, &s3.ListBucketAnalyticsConfigurationsInput{Bucket: b})
 	if err != nil || len(l.AnalyticsConfigurationList) != 1 || aws.ToBool(l.IsTruncated) {
-		t.Errorf("%+v %v", l, err)
+		t.Errorf("ListBucketAnalyticsConfigurations = %+v %v, want 1 configuration", l, err)
 	}
 	_, err = c.DeleteBucketAnalyticsConfiguration(ctx, &s3.DeleteBucketAnalyticsConfigurationInput{Bucket: b, Id: id})
 	testutil.Must(t, err)
 	_, err = c.DeleteBucketAnalyticsConfiguration(ctx, &s3.DeleteBucketAnalyticsConfigurationInput{Bucket: b, Id: id})
 	if errorCode(err) != "NoSuchConfiguration" {
-		t.Errorf("%v", err)
+		t.Errorf("deleting a missing configuration: got %v, want NoSuchConfiguration", err)
 	}
 
 	inventory := &types.InventoryConfiguration{Id: id, IsEnabled: aws.Bool(true), IncludedObjectVersions: types.InventoryIncludedObjectVersionsAll,
@@ -50,10 +50,10 @@ func TestSDKNamedConfigurations(t *testing.T) {
 	testutil.Must(t, err)
 	i, err := c.GetBucketInventoryConfiguration(ctx, &s3.GetBucketInventoryConfigurationInput{Bucket: b, Id: id})
 	if err != nil || len(i.InventoryConfiguration.OptionalFields) != 2 || i.InventoryConfiguration.Destination.S3BucketDestination.Encryption.SSES3 == nil {
-		t.Errorf("%+v %v", i, err)
+		t.Errorf("GetBucketInventoryConfiguration = %+v %v, want 2 optional fields and SSE-S3", i, err)
 	}
 	if li, err := c.ListBucketInventoryConfigurations(ctx, &s3.ListBucketInventoryConfigurationsInput{Bucket: b}); err != nil || len(li.InventoryConfigurationList) != 1 {
-		t.Errorf("%+v %v", li, err)
+		t.Errorf("ListBucketInventoryConfigurations = %+v %v, want 1 configuration", li, err)
 	}
 	_, err = c.DeleteBucketInventoryConfiguration(ctx, &s3.DeleteBucketInventoryConfigurationInput{Bucket: b, Id: id})
 	testutil.Must(t, err)
@@ -67,11 +67,11 @@ func TestSDKNamedConfigurations(t *testing.T) {
 	m, err := c.ListBucketMetricsConfigurations(ctx, &s3.ListBucketMetricsConfigurationsInput{Bucket: b})
 	testutil.Must(t, err)
 	if len(m.MetricsConfigurationList) != 100 || !aws.ToBool(m.IsTruncated) {
-		t.Errorf("%d %+v", len(m.MetricsConfigurationList), m)
+		t.Errorf("first page has %d metrics configurations (%+v), want 100 and truncation", len(m.MetricsConfigurationList), m)
 	}
 	if m, err = c.ListBucketMetricsConfigurations(ctx, &s3.ListBucketMetricsConfigurationsInput{Bucket: b, ContinuationToken: m.NextContinuationToken}); err != nil ||
 		len(m.MetricsConfigurationList) != 1 || aws.ToString(m.MetricsConfigurationList[0].Id) != "m100" {
-		t.Errorf("%+v %v", m, err)
+		t.Errorf("second page of metrics configurations = %+v %v, want only m100", m, err)
 	}
 
 	_, err = c.PutBucketIntelligentTieringConfiguration(ctx, &s3.PutBucketIntelligentTieringConfigurationInput{Bucket: b, Id: id,
@@ -80,11 +80,11 @@ func TestSDKNamedConfigurations(t *testing.T) {
 	testutil.Must(t, err)
 	if it, err := c.GetBucketIntelligentTieringConfiguration(ctx, &s3.GetBucketIntelligentTieringConfigurationInput{Bucket: b, Id: id}); err != nil ||
 		len(it.IntelligentTieringConfiguration.Tierings) != 1 {
-		t.Errorf("%+v %v", it, err)
+		t.Errorf("GetBucketIntelligentTieringConfiguration = %+v %v, want 1 tiering", it, err)
 	}
 	if it, err := c.ListBucketIntelligentTieringConfigurations(ctx, &s3.ListBucketIntelligentTieringConfigurationsInput{Bucket: b}); err != nil ||
 		len(it.IntelligentTieringConfigurationList) != 1 {
-		t.Errorf("%+v %v", it, err)
+		t.Errorf("ListBucketIntelligentTieringConfigurations = %+v %v, want 1 configuration", it, err)
 	}
 
 	// Deleting a bucket also deletes its configurations.
@@ -92,7 +92,7 @@ func TestSDKNamedConfigurations(t *testing.T) {
 	testutil.Must(t, err)
 	f.bucket("conf")
 	if m, err = c.ListBucketMetricsConfigurations(ctx, &s3.ListBucketMetricsConfigurationsInput{Bucket: b}); err != nil || len(m.MetricsConfigurationList) != 0 {
-		t.Errorf("%+v %v", m, err)
+		t.Errorf("metrics configurations of a recreated bucket = %+v %v, want none", m, err)
 	}
 }
 
@@ -102,43 +102,43 @@ func TestSDKPaymentAndAcceleration(t *testing.T) {
 	ctx := context.Background()
 	b := aws.String(f.bucket("pay"))
 	if p, err := c.GetBucketRequestPayment(ctx, &s3.GetBucketRequestPaymentInput{Bucket: b}); err != nil || p.Payer != types.PayerBucketOwner {
-		t.Errorf("%+v %v", p, err)
+		t.Errorf("GetBucketRequestPayment = %+v %v, want BucketOwner", p, err)
 	}
 	f.do("PUT", "/pay/k", "x")
 	const policy = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::pay/*"}]}`
 	f.do("DELETE", "/pay?publicAccessBlock", "")
 	if a := f.do("PUT", "/pay?policy", policy); a.status != 204 {
-		t.Fatalf("%d %s", a.status, a.body)
+		t.Fatalf("PutBucketPolicy: got %d %s, want 204", a.status, a.body)
 	}
 	if a := f.anonymous("GET", "/pay/k", ""); a.status != 200 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("anonymous GetObject: got %d %s, want 200", a.status, a.body)
 	}
 	_, err := c.PutBucketRequestPayment(ctx, &s3.PutBucketRequestPaymentInput{Bucket: b, RequestPaymentConfiguration: &types.RequestPaymentConfiguration{Payer: types.PayerRequester}})
 	testutil.Must(t, err)
 	if p, err := c.GetBucketRequestPayment(ctx, &s3.GetBucketRequestPaymentInput{Bucket: b}); err != nil || p.Payer != types.PayerRequester {
-		t.Errorf("%+v %v", p, err)
+		t.Errorf("GetBucketRequestPayment = %+v %v, want Requester", p, err)
 	}
 	if a := f.anonymous("GET", "/pay/k", ""); a.status != 403 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("anonymous GetObject with Requester Pays: got %d %s, want 403", a.status, a.body)
 	}
 	if a := f.do("GET", "/pay/k", ""); a.status != 200 || a.header.Get("x-amz-request-charged") != "" {
-		t.Errorf("%d %v", a.status, a.header)
+		t.Errorf("GetObject by the owner: got %d %v, want 200 without x-amz-request-charged", a.status, a.header)
 	}
 	other, _ := f.stranger("payer")
 	if _, err := other.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("k")}); errorCode(err) != "Forbidden" {
-		t.Errorf("%v", err)
+		t.Errorf("HeadObject by another account without RequestPayer: got %v, want Forbidden", err)
 	}
 	if h, err := other.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("k"), RequestPayer: types.RequestPayerRequester}); err != nil || h.RequestCharged != types.RequestChargedRequester {
-		t.Errorf("%+v %v", h, err)
+		t.Errorf("HeadObject with RequestPayer = %+v %v, want the requester to be charged", h, err)
 	}
 
 	if a, err := c.GetBucketAccelerateConfiguration(ctx, &s3.GetBucketAccelerateConfigurationInput{Bucket: b}); err != nil || a.Status != "" {
-		t.Errorf("%+v %v", a, err)
+		t.Errorf("GetBucketAccelerateConfiguration = %+v %v, want no status", a, err)
 	}
 	_, err = c.PutBucketAccelerateConfiguration(ctx, &s3.PutBucketAccelerateConfigurationInput{Bucket: b, AccelerateConfiguration: &types.AccelerateConfiguration{Status: "Suspended"}})
 	testutil.Must(t, err)
 	if a, err := c.GetBucketAccelerateConfiguration(ctx, &s3.GetBucketAccelerateConfigurationInput{Bucket: b}); err != nil || a.Status != "Suspended" {
-		t.Errorf("%+v %v", a, err)
+		t.Errorf("GetBucketAccelerateConfiguration = %+v %v, want Suspended", a, err)
 	}
 }
 
@@ -188,12 +188,12 @@ func TestConfigurationErrors(t *testing.T) {
 		"metadata make":      {"POST", "/conf?metadataConfiguration", "<MetadataConfiguration></MetadataConfiguration>", 501, "NotImplemented"},
 	} {
 		if a := f.do(c.method, c.target, c.body); a.status != c.status || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
 		}
 	}
 	for _, target := range []string{"/conf?analytics", "/conf?metrics&id=a", "/conf?requestPayment", "/conf?accelerate", "/conf?inventory", "/conf?intelligent-tiering"} {
 		if a := f.anonymous("GET", target, ""); a.status != 403 || a.code() != "AccessDenied" {
-			t.Errorf("%s: %d %s", target, a.status, a.body)
+			t.Errorf("anonymous GET %s: got %d %s, want 403 AccessDenied", target, a.status, a.body)
 		}
 	}
 }

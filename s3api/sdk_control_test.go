@@ -37,7 +37,7 @@ func (f *fixture) control(host, id, secret string) *s3control.Client {
 	})
 }
 
-func TestTagsThroughControl(t *testing.T) {
+func TestBucketTaggingThroughS3Control(t *testing.T) {
 	f := start(t)
 	ctx := context.Background()
 	_, err := f.client().CreateBucket(ctx, &s3.CreateBucketInput{Bucket: aws.String("bkt.with-dots"), CreateBucketConfiguration: &s3types.CreateBucketConfiguration{

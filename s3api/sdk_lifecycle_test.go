@@ -22,7 +22,7 @@ func TestSDKLifecycle(t *testing.T) {
 	b := aws.String(f.bucket("life"))
 	_, err := c.GetBucketLifecycleConfiguration(ctx, &s3.GetBucketLifecycleConfigurationInput{Bucket: b})
 	if errorCode(err) != "NoSuchLifecycleConfiguration" {
-		t.Errorf("%v", err)
+		t.Errorf("GetBucketLifecycleConfiguration: got %v, want NoSuchLifecycleConfiguration", err)
 	}
 	date := time.Date(2031, 5, 6, 0, 0, 0, 0, time.UTC)
 	tag := types.Tag{Key: aws.String("k"), Value: aws.String("v")}
@@ -45,12 +45,12 @@ func TestSDKLifecycle(t *testing.T) {
 		LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: rules}})
 	testutil.Must(t, err)
 	if put.TransitionDefaultMinimumObjectSize != "all_storage_classes_128K" {
-		t.Errorf("%+v", put)
+		t.Errorf("PutBucketLifecycleConfiguration = %+v, want the minimum size all_storage_classes_128K", put)
 	}
 	got, err := c.GetBucketLifecycleConfiguration(ctx, &s3.GetBucketLifecycleConfigurationInput{Bucket: b})
 	testutil.Must(t, err)
 	if got.TransitionDefaultMinimumObjectSize != "all_storage_classes_128K" || len(got.Rules) != 4 || len(aws.ToString(got.Rules[3].ID)) < 16 {
-		t.Fatalf("%+v", got)
+		t.Fatalf("GetBucketLifecycleConfiguration = %+v, want all_storage_classes_128K and 4 rules, the last with a generated ID", got)
 	}
 	rules[3].ID = got.Rules[3].ID
 	for i := range rules {
@@ -67,30 +67,30 @@ func TestSDKLifecycle(t *testing.T) {
 		t.Errorf("%s, want %s", aws.ToString(made.Expiration), want)
 	}
 	if h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("old/x")}); err != nil || aws.ToString(h.Expiration) != want {
-		t.Errorf("%+v %v", h, err)
+		t.Errorf("HeadObject = %+v %v, want expiration %s", h, err, want)
 	}
 	if cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("old/y"), CopySource: aws.String("life/old/x")}); err != nil || aws.ToString(cp.Expiration) != want {
-		t.Errorf("%+v %v", cp, err)
+		t.Errorf("CopyObject = %+v %v, want expiration %s", cp, err, want)
 	}
 	if p, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("p1"), Body: strings.NewReader("xx"), Tagging: aws.String("k=v")}); err != nil ||
 		!strings.Contains(aws.ToString(p.Expiration), "06 May 2031 00:00:00 GMT") {
-		t.Errorf("%+v %v", p, err)
+		t.Errorf("PutObject with a matching tag = %+v %v, want expiration on 6 May 2031", p, err)
 	}
 	if p, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("p2"), Body: strings.NewReader("xx")}); err != nil || p.Expiration != nil {
-		t.Errorf("%+v %v", p, err)
+		t.Errorf("PutObject without the tag = %+v %v, want no expiration", p, err)
 	}
 	up, err := c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("mp/1")})
 	testutil.Must(t, err)
 	if up.AbortDate == nil || aws.ToString(up.AbortRuleId) != aws.ToString(rules[3].ID) {
-		t.Errorf("%+v", up)
+		t.Errorf("CreateMultipartUpload = %+v, want an abort date and the ID of the last rule", up)
 	}
 	if l, err := c.ListParts(ctx, &s3.ListPartsInput{Bucket: b, Key: aws.String("mp/1"), UploadId: up.UploadId}); err != nil || !aws.ToTime(l.AbortDate).Equal(*up.AbortDate) {
-		t.Errorf("%+v %v", l, err)
+		t.Errorf("ListParts = %+v %v, want the abort date of the upload", l, err)
 	}
 	_, err = c.DeleteBucketLifecycle(ctx, &s3.DeleteBucketLifecycleInput{Bucket: b})
 	testutil.Must(t, err)
 	if h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("old/x")}); err != nil || h.Expiration != nil {
-		t.Errorf("%+v %v", h, err)
+		t.Errorf("HeadObject after the rules were deleted = %+v %v, want no expiration", h, err)
 	}
 }
 
@@ -123,17 +123,17 @@ func TestLifecycleErrors(t *testing.T) {
 		"fine":              {config(filter + expire + enabled), []string{"x-amz-transition-default-minimum-object-size: varies_by_storage_class"}, 200, ""},
 	} {
 		if a := f.do("PUT", "/life?lifecycle", c.body, c.header...); a.status != c.status || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
 		}
 	}
 	if a := f.do("GET", "/life?lifecycle", ""); a.header.Get("x-amz-transition-default-minimum-object-size") != "varies_by_storage_class" {
-		t.Errorf("%v", a.header)
+		t.Errorf("GetBucketLifecycleConfiguration: got headers %v, want the minimum size varies_by_storage_class", a.header)
 	}
 	if a := f.anonymous("GET", "/life?lifecycle", ""); a.status != 403 || a.code() != "AccessDenied" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("anonymous GetBucketLifecycleConfiguration: got %d %s, want 403 AccessDenied", a.status, a.body)
 	}
 	if a := f.do("PUT", "/nobody?lifecycle", config(filter+expire+enabled)); a.status != 404 || a.code() != "NoSuchBucket" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("PutBucketLifecycleConfiguration of a missing bucket: got %d %s, want 404 NoSuchBucket", a.status, a.body)
 	}
 }
 
@@ -155,7 +155,7 @@ func TestStorageClassesAndRestore(t *testing.T) {
 			check(t, got.Body.Close())
 		}
 		if archived := class == "GLACIER" || class == "DEEP_ARCHIVE"; archived && errorCode(err) != "InvalidObjectState" || !archived && err != nil {
-			t.Errorf("%s: %v", class, err)
+			t.Errorf("GetObject of class %s: got %v, want InvalidObjectState for archive classes and success for others", class, err)
 		}
 	}
 	l, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b})
@@ -166,20 +166,20 @@ func TestStorageClassesAndRestore(t *testing.T) {
 		}
 	}
 	if a := f.do("PUT", "/cold/k", "x", "x-amz-storage-class: OUTPOSTS"); a.status != 400 || a.code() != "InvalidStorageClass" || element(a.body, "StorageClassRequested") != "OUTPOSTS" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("PutObject of class OUTPOSTS: got %d %s, want 400 InvalidStorageClass naming the class", a.status, a.body)
 	}
 	if a := f.do("GET", "/cold/GLACIER", ""); a.status != 403 || element(a.body, "StorageClass") != "GLACIER" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("GetObject of an archived object: got %d %s, want 403 naming class GLACIER", a.status, a.body)
 	}
 	if a := f.do("PUT", "/cold/copy", "", "x-amz-copy-source: /cold/GLACIER"); a.status != 403 || a.code() != "InvalidObjectState" {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("CopyObject of an archived object: got %d %s, want 403 InvalidObjectState", a.status, a.body)
 	}
 	// A copy does not get the storage class of its source.
 	if a := f.do("PUT", "/cold/copy", "", "x-amz-copy-source: /cold/STANDARD_IA"); a.status != 200 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("CopyObject: got %d %s, want 200", a.status, a.body)
 	}
 	if h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("copy")}); err != nil || h.StorageClass != "" {
-		t.Errorf("%+v %v", h, err)
+		t.Errorf("HeadObject of the copy = %+v %v, want no storage class", h, err)
 	}
 
 	restore := func(key, body string) response { return f.do("POST", "/cold/"+key+"?restore", body) }
@@ -196,29 +196,29 @@ func TestStorageClassesAndRestore(t *testing.T) {
 		"absent":    {"nothing", twoDays, 404, "NoSuchKey"},
 	} {
 		if a := restore(c.key, c.body); a.status != c.status || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
 		}
 	}
 	if a := restore("GLACIER", twoDays); a.status != 202 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("first RestoreObject: got %d %s, want 202", a.status, a.body)
 	}
 	if a := restore("GLACIER", twoDays); a.status != 200 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("repeated RestoreObject: got %d %s, want 200", a.status, a.body)
 	}
 	requested := []types.OptionalObjectAttributes{types.OptionalObjectAttributesRestoreStatus}
 	l, err = c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: b, Prefix: aws.String("GLACIER"), OptionalObjectAttributes: requested})
 	testutil.Must(t, err)
 	if len(l.Contents) != 2 || l.Contents[0].RestoreStatus == nil || l.Contents[0].RestoreStatus.RestoreExpiryDate == nil || l.Contents[1].RestoreStatus != nil {
-		t.Errorf("%+v", l.Contents)
+		t.Errorf("listed objects = %+v, want 2, only the first with a restore status and expiry date", l.Contents)
 	}
 	if v, err := c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: b, Prefix: aws.String("GLACIER"), OptionalObjectAttributes: requested}); err != nil ||
 		len(v.Versions) != 2 || v.Versions[0].RestoreStatus == nil || aws.ToBool(v.Versions[0].RestoreStatus.IsRestoreInProgress) {
-		t.Errorf("%+v %v", v, err)
+		t.Errorf("ListObjectVersions = %+v %v, want 2 versions, the first with a finished restore", v, err)
 	}
 	g, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: b, Key: aws.String("GLACIER")})
 	testutil.Must(t, err)
 	g.Body.Close()
 	if g.StorageClass != "GLACIER" || !strings.HasPrefix(aws.ToString(g.Restore), `ongoing-request="false", expiry-date="`) {
-		t.Errorf("%+v", g)
+		t.Errorf("GetObject of a restored object = %+v, want class GLACIER and a finished restore", g)
 	}
 }

@@ -22,12 +22,12 @@ func TestSDKObjectLock(t *testing.T) {
 	_, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b, ObjectLockEnabledForBucket: aws.Bool(true)})
 	testutil.Must(t, err)
 	if v, err := c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b}); err != nil || v.Status != types.BucketVersioningStatusEnabled {
-		t.Errorf("%+v %v", v, err)
+		t.Errorf("GetBucketVersioning = %+v %v, want Enabled", v, err)
 	}
 	conf, err := c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b})
 	testutil.Must(t, err)
 	if conf.ObjectLockConfiguration.ObjectLockEnabled != types.ObjectLockEnabledEnabled || conf.ObjectLockConfiguration.Rule != nil {
-		t.Errorf("%+v", conf.ObjectLockConfiguration)
+		t.Errorf("Object Lock configuration = %+v, want enabled without a rule", conf.ObjectLockConfiguration)
 	}
 	_, err = c.PutObjectLockConfiguration(ctx, &s3.PutObjectLockConfigurationInput{Bucket: &b, ObjectLockConfiguration: &types.ObjectLockConfiguration{
 		ObjectLockEnabled: types.ObjectLockEnabledEnabled,
@@ -36,7 +36,7 @@ func TestSDKObjectLock(t *testing.T) {
 	conf, err = c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b})
 	testutil.Must(t, err)
 	if r := conf.ObjectLockConfiguration.Rule; r == nil || r.DefaultRetention.Mode != types.ObjectLockRetentionModeGovernance || aws.ToInt32(r.DefaultRetention.Days) != 1 {
-		t.Errorf("%+v", r)
+		t.Errorf("Object Lock rule = %+v, want GOVERNANCE for 1 day", r)
 	}
 
 	until := time.Now().Add(48 * time.Hour).UTC().Truncate(time.Second)
@@ -47,7 +47,7 @@ func TestSDKObjectLock(t *testing.T) {
 	testutil.Must(t, err)
 	if head.ObjectLockMode != types.ObjectLockModeCompliance || !aws.ToTime(head.ObjectLockRetainUntilDate).Equal(until) ||
 		head.ObjectLockLegalHoldStatus != types.ObjectLockLegalHoldStatusOn {
-		t.Errorf("%+v", head)
+		t.Errorf("HeadObject = %+v, want COMPLIANCE until %v and a legal hold", head, until)
 	}
 	// Puts, copies and uploads without a retention get the default one.
 	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/k")})
@@ -63,11 +63,11 @@ func TestSDKObjectLock(t *testing.T) {
 		r, err := c.GetObjectRetention(ctx, &s3.GetObjectRetentionInput{Bucket: &b, Key: &key})
 		testutil.Must(t, err)
 		if d := time.Until(aws.ToTime(r.Retention.RetainUntilDate)); r.Retention.Mode != types.ObjectLockRetentionModeGovernance || d > 24*time.Hour || d < 23*time.Hour {
-			t.Errorf("%s: %+v", key, r.Retention)
+			t.Errorf("retention of %s = %+v, want GOVERNANCE for 1 day", key, r.Retention)
 		}
 	}
 	if h, err := c.GetObjectLegalHold(ctx, &s3.GetObjectLegalHoldInput{Bucket: &b, Key: aws.String("mp")}); err != nil || h.LegalHold.Status != types.ObjectLockLegalHoldStatusOn {
-		t.Errorf("%+v %v", h, err)
+		t.Errorf("GetObjectLegalHold = %+v %v, want ON", h, err)
 	}
 	if _, err := c.GetObjectLegalHold(ctx, &s3.GetObjectLegalHoldInput{Bucket: &b, Key: aws.String("copy")}); errorCode(err) != "NoSuchObjectLockConfiguration" {
 		t.Errorf("no hold: %v", err)
@@ -83,7 +83,7 @@ func TestSDKObjectLock(t *testing.T) {
 	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: list})
 	testutil.Must(t, err)
 	if len(res.Errors) != 2 || aws.ToString(res.Errors[0].Code) != "AccessDenied" || len(res.Deleted) != 0 {
-		t.Errorf("%+v", res)
+		t.Errorf("DeleteObjects of locked versions = %+v, want 2 AccessDenied errors and nothing deleted", res)
 	}
 	if res, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: list, BypassGovernanceRetention: aws.Bool(true)}); err != nil ||
 		len(res.Errors) != 1 || len(res.Deleted) != 1 || aws.ToString(res.Deleted[0].Key) != "copy" {
@@ -106,7 +106,7 @@ func TestLockErrors(t *testing.T) {
 	f := start(t)
 	f.bucket("plain")
 	if a := f.do("PUT", "/lck", "", "x-amz-bucket-object-lock-enabled: true"); a.status != 200 {
-		t.Fatalf("%d %s", a.status, a.body)
+		t.Fatalf("CreateBucket with Object Lock: got %d %s, want 200", a.status, a.body)
 	}
 	f.do("PUT", "/plain/k", "x")
 	f.do("PUT", "/lck/k", "x")
@@ -159,7 +159,7 @@ func TestLockErrors(t *testing.T) {
 		"bucket with odd header": {"PUT", "/newb", "", []string{"x-amz-bucket-object-lock-enabled: perhaps"}, 400, "InvalidArgument"},
 	} {
 		if a := f.do(c.method, c.target, c.body, c.header...); a.status != c.status || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func TestSDKBucketLogging(t *testing.T) {
 	ctx := context.Background()
 	src, dst := aws.String(f.bucket("src")), aws.String(f.bucket("dst"))
 	if l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src}); err != nil || l.LoggingEnabled != nil {
-		t.Errorf("%+v %v", l, err)
+		t.Errorf("GetBucketLogging of a new bucket = %+v %v, want logging off", l, err)
 	}
 	enable := func(format *types.TargetObjectKeyFormat) error {
 		_, err := c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: src, BucketLoggingStatus: &types.BucketLoggingStatus{
@@ -62,7 +62,7 @@ func TestSDKBucketLogging(t *testing.T) {
 	l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src})
 	testutil.Must(t, err)
 	if e := l.LoggingEnabled; e == nil || aws.ToString(e.TargetBucket) != "dst" || aws.ToString(e.TargetPrefix) != "log/" || e.TargetObjectKeyFormat != nil {
-		t.Errorf("%+v", e)
+		t.Errorf("logging configuration = %+v, want target dst, prefix log/ and no key format", e)
 	}
 	// No logs are delivered without permission.
 	f.do("PUT", "/src/lost", "x")
@@ -90,7 +90,7 @@ func TestSDKBucketLogging(t *testing.T) {
 		got = append(got, strings.Join(m[2:8], " "))
 		switch {
 		case m[2] == "REST.PUT.OBJECT" && (m[9] != "5" && m[8] != "5" || m[10] != "http://from.example/" && m[9] != "http://from.example/"):
-			t.Errorf("%q", m)
+			t.Errorf("log record of the put = %q, want size 5 and the referrer", m)
 		case strings.Contains(line, "secret"), strings.Contains(line, `"quoted"`):
 			t.Errorf("record %q", line)
 		}
@@ -115,7 +115,7 @@ func TestSDKBucketLogging(t *testing.T) {
 	_, err = c.PutBucketLogging(ctx, &s3.PutBucketLoggingInput{Bucket: src, BucketLoggingStatus: &types.BucketLoggingStatus{}})
 	testutil.Must(t, err)
 	if l, err := c.GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: src}); err != nil || l.LoggingEnabled != nil {
-		t.Errorf("%+v %v", l, err)
+		t.Errorf("GetBucketLogging after it was turned off = %+v %v, want logging off", l, err)
 	}
 }
 
@@ -149,7 +149,7 @@ func TestBucketLoggingErrors(t *testing.T) {
 		"into itself": {"/src", status("<TargetBucket>src</TargetBucket>" + prefix), 200, ""},
 	} {
 		if a := f.do("PUT", c.target+"?logging", c.body); a.status != c.status || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
 		}
 	}
 }

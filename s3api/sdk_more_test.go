@@ -370,7 +370,7 @@ func TestSDKCreateBucketAgain(t *testing.T) {
 	out, err := create(tag)
 	testutil.Must(t, err)
 	if aws.ToString(out.BucketArn) != "arn:aws:s3:::again" {
-		t.Errorf("%v", out)
+		t.Errorf("CreateBucket = %v, want the ARN of the bucket", out)
 	}
 	for _, v := range []string{"value1", "value2"} {
 		_, err = create(types.Tag{Key: aws.String("tag1"), Value: &v})
@@ -381,11 +381,11 @@ func TestSDKCreateBucketAgain(t *testing.T) {
 	tags, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("again")})
 	testutil.Must(t, err)
 	if len(tags.TagSet) != 1 || *tags.TagSet[0].Value != "value1" {
-		t.Errorf("%+v", tags.TagSet)
+		t.Errorf("bucket tags = %+v, want one tag with value1", tags.TagSet)
 	}
 	h, err := c.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: aws.String("again")})
 	testutil.Must(t, err)
 	if aws.ToString(h.BucketArn) != "arn:aws:s3:::again" {
-		t.Errorf("%v", h)
+		t.Errorf("HeadBucket = %v, want the ARN of the bucket", h)
 	}
 }

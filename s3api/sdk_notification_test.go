@@ -17,7 +17,7 @@ func TestSDKNotificationConfiguration(t *testing.T) {
 	ctx := context.Background()
 	b := aws.String(f.bucket("tell"))
 	if n, err := c.GetBucketNotificationConfiguration(ctx, &s3.GetBucketNotificationConfigurationInput{Bucket: b}); err != nil || len(n.QueueConfigurations) != 0 {
-		t.Errorf("%+v %v", n, err)
+		t.Errorf("notification configuration of a new bucket = %+v %v, want no queues", n, err)
 	}
 	conf := &types.NotificationConfiguration{
 		QueueConfigurations: []types.QueueConfiguration{{Id: aws.String("q"), QueueArn: aws.String("arn:aws:sqs:us-east-1:123456789012:queue"), Events: []types.Event{"s3:ObjectCreated:*"},
@@ -37,15 +37,15 @@ func TestSDKNotificationConfiguration(t *testing.T) {
 	testutil.Must(t, err)
 	if len(n.QueueConfigurations) != 1 || len(n.TopicConfigurations) != 1 || len(n.LambdaFunctionConfigurations) != 1 || aws.ToString(n.TopicConfigurations[0].Id) == "" ||
 		len(n.TopicConfigurations[0].Events) != 2 {
-		t.Fatalf("%+v", n)
+		t.Fatalf("notification configuration = %+v, want a queue, a function, and a topic with an ID and 2 events", n)
 	}
 	if r := n.QueueConfigurations[0].Filter.Key.FilterRules; len(r) != 2 || r[0].Name != "Prefix" || aws.ToString(r[0].Value) != "a/" || r[1].Name != "Suffix" {
-		t.Errorf("%+v", r)
+		t.Errorf("filter rules = %+v, want Prefix a/ and a Suffix", r)
 	}
 	conf = &types.NotificationConfiguration{}
 	testutil.Must(t, put(false))
 	if n, err := c.GetBucketNotificationConfiguration(ctx, &s3.GetBucketNotificationConfigurationInput{Bucket: b}); err != nil || len(n.QueueConfigurations) != 0 {
-		t.Errorf("%+v %v", n, err)
+		t.Errorf("cleared notification configuration = %+v %v, want no queues", n, err)
 	}
 }
 
@@ -75,13 +75,13 @@ func TestNotificationErrors(t *testing.T) {
 	} {
 		a := f.do("PUT", "/tell?notification", c.body)
 		if a.status != c.status || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
 		}
 		if name == "nobody" && (element(a.body, "ArgumentName1") == "" || element(a.body, "ArgumentValue1") != "The destination queue does not exist") {
-			t.Errorf("%s", a.body)
+			t.Errorf("error for a missing queue = %s, want it to name the destination and say that it does not exist", a.body)
 		}
 	}
 	if a := f.anonymous("GET", "/tell?notification", ""); a.status != 403 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("anonymous GetBucketNotificationConfiguration: got %d %s, want 403", a.status, a.body)
 	}
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestBucketPolicyMeansSomething checks that invalid statements are refused with Amazon's messages. If they were accepted,
+// TestInvalidBucketPolicyStatementsAreRefused checks that invalid statements are refused with Amazon's messages. If they were accepted,
 // a policy could protect less than its author expects.
-func TestBucketPolicyMeansSomething(t *testing.T) {
+func TestInvalidBucketPolicyStatementsAreRefused(t *testing.T) {
 	f := start(t)
 	f.bucket("means")
 	const good = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::means/*"}]}`
@@ -87,9 +87,9 @@ func TestBucketPolicyMeansSomething(t *testing.T) {
 	}
 }
 
-// TestBucketPolicyStaysWithItsOwner checks that only the account that owns a bucket can read, replace or delete its policy,
+// TestOnlyOwnerAccountManagesBucketPolicy checks that only the account that owns a bucket can read, replace or delete its policy,
 // even if the policy allows it to others.
-func TestBucketPolicyStaysWithItsOwner(t *testing.T) {
+func TestOnlyOwnerAccountManagesBucketPolicy(t *testing.T) {
 	f := start(t)
 	ctx, b := context.Background(), aws.String(f.bucket("stays"))
 	other, account := f.stranger("other")
@@ -117,9 +117,9 @@ func TestBucketPolicyStaysWithItsOwner(t *testing.T) {
 	}
 }
 
-// TestUserPoliciesLookAtObjects checks that policies of users can have the same conditions as those of buckets, on versions
+// TestUserPoliciesSupportObjectConditions checks that policies of users can have the same conditions as those of buckets, on versions
 // and on the tags of existing objects.
-func TestUserPoliciesLookAtObjects(t *testing.T) {
+func TestUserPoliciesSupportObjectConditions(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("looks"))
 	_, key, err := f.iam.CreateUser(ctx, "lou", iam.CreateUserOptions{AccountID: testAccount})
@@ -181,9 +181,9 @@ func TestUserPoliciesLookAtObjects(t *testing.T) {
 	wantCode(t, "elsewhere", create("looks-d", "", "eu-west-2"), "AccessDenied")
 }
 
-// TestPolicyAsksForConditionalWrites checks a policy that only allows conditional writes of objects. It must not affect the
+// TestPolicyCanRequireConditionalWrites checks a policy that only allows conditional writes of objects. It must not affect the
 // parts of uploads.
-func TestPolicyAsksForConditionalWrites(t *testing.T) {
+func TestPolicyCanRequireConditionalWrites(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("once"))
 	f.putPolicy(*b, `{"Effect":"Deny","Principal":"*","Action":"s3:PutObject","Resource":"arn:aws:s3:::once/*",
@@ -207,9 +207,9 @@ func TestPolicyAsksForConditionalWrites(t *testing.T) {
 	wantCode(t, "complete once", err, "")
 }
 
-// TestPoliciesLookAtLocks checks that conditions on object lock also apply to a lock in the request body, not only to
+// TestLockConditionsApplyToRequestBodies checks that conditions on object lock also apply to a lock in the request body, not only to
 // headers.
-func TestPoliciesLookAtLocks(t *testing.T) {
+func TestLockConditionsApplyToRequestBodies(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String("locks")
 	_, err := c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: b, ObjectLockEnabledForBucket: aws.Bool(true)})

@@ -24,7 +24,7 @@ func TestRenameObject(t *testing.T) {
 	}
 	a := put("dir/ä + b", "one")
 	put("c", "two")
-	// SDKs send the source unchanged, so it must be escaped. It can be with or without the bucket.
+	// SDKs send the source unchanged, so the caller must escape it. The source may include the bucket or not.
 	for i, source := range []string{"dir/ä + b", "bkt/d0", "/bkt/d1"} {
 		_, err := c.RenameObject(ctx, &s3.RenameObjectInput{Bucket: &b, Key: aws.String("d" + string(rune('0'+i))),
 			RenameSource: aws.String(strings.ReplaceAll(url.QueryEscape(source), "+", "%20")), SourceIfMatch: a.ETag})

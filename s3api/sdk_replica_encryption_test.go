@@ -56,7 +56,7 @@ func TestSDKReplicaEncryption(t *testing.T) {
 		got, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("k")})
 		testutil.Must(t, err)
 		if text, err := io.ReadAll(got.Body); err != nil || string(text) != "secret" || got.ServerSideEncryption != types.ServerSideEncryptionAwsKms {
-			t.Errorf("%s: %s %v %v", bucket, text, err, got.ServerSideEncryption)
+			t.Errorf("replica in %s: got body %s, error %v, encryption %v, want the source's body under aws:kms", bucket, text, err, got.ServerSideEncryption)
 		}
 	}
 }

@@ -93,9 +93,9 @@ func (f *fixture) replicatedWithin(timeout time.Duration, c *s3.Client, bucket, 
 
 const onSrc = `{"Effect":"Allow","Action":"s3:*","Resource":["arn:aws:s3:::src","arn:aws:s3:::src/*"]}`
 
-// TestReplicationActsForItsAuthor checks that a configuration from before there were roles uses the current permissions of
+// TestLegacyReplicationUsesAuthorPermissions checks that a configuration from before there were roles uses the current permissions of
 // the user who put it, even if its role exists now.
-func TestReplicationActsForItsAuthor(t *testing.T) {
+func TestLegacyReplicationUsesAuthorPermissions(t *testing.T) {
 	f := start(t)
 	ctx, c := context.Background(), f.client()
 	f.versioned("src")
@@ -194,9 +194,9 @@ func TestReplicationWithoutAuthor(t *testing.T) {
 	}
 }
 
-// TestTargetsOfAccounts checks that only the accounts of a target can use it, and that it stores the replicas of each
+// TestTargetsAreIsolatedByAccount checks that only the accounts of a target can use it, and that it stores the replicas of each
 // account separately.
-func TestTargetsOfAccounts(t *testing.T) {
+func TestTargetsAreIsolatedByAccount(t *testing.T) {
 	source, destination := start(t), start(t)
 	ctx, c, remoteClient := context.Background(), source.client(), destination.client()
 	destination.versioned("copies")
@@ -290,7 +290,7 @@ func TestTargetsOfAccounts(t *testing.T) {
 	testutil.Must(t, err)
 	allow("next")
 	if got := source.replicated(c, "mine", "sniped"); got != "FAILED" {
-		t.Errorf("to a bucket that another account made anew: %s", got)
+		t.Errorf("to a bucket that another account recreated: %s", got)
 	}
 	source.wantKeys(bob.Client, "next")
 }

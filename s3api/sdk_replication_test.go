@@ -37,7 +37,7 @@ func TestSDKReplication(t *testing.T) {
 	destination.versioned("copies")
 	testutil.Must(t, source.targets.Put(ctx, delivery.Target{Accounts: []string{testAccount}, Name: "far", Kind: delivery.S3, URL: "http://" + destination.addr, Bucket: "copies", AccessKey: testKeyID, Secret: iam.NewSecret(testSecret)}))
 	if _, err := c.GetBucketReplication(ctx, &s3.GetBucketReplicationInput{Bucket: src}); errorCode(err) != "ReplicationConfigurationNotFoundError" {
-		t.Errorf("%v", err)
+		t.Errorf("GetBucketReplication: got %v, want ReplicationConfigurationNotFoundError", err)
 	}
 	conf := &types.ReplicationConfiguration{Role: source.role(testAccount), Rules: []types.ReplicationRule{
 		{ID: aws.String("near"), Status: types.ReplicationRuleStatusEnabled, Priority: aws.Int32(1), Filter: &types.ReplicationRuleFilter{},
@@ -54,7 +54,7 @@ func TestSDKReplication(t *testing.T) {
 	got, err := c.GetBucketReplication(ctx, &s3.GetBucketReplicationInput{Bucket: src})
 	testutil.Must(t, err)
 	if !reflect.DeepEqual(got.ReplicationConfiguration, conf) {
-		t.Errorf("%+v", got.ReplicationConfiguration)
+		t.Errorf("replication configuration = %+v, want %+v", got.ReplicationConfiguration, conf)
 	}
 	data := bytes.Repeat([]byte("0123456789abcdef"), 20<<10)
 	put, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: src, Key: aws.String("a/b c"), Body: bytes.NewReader(data), Tagging: aws.String("k=v"), Metadata: map[string]string{"m": "1"}, ContentType: aws.String("text/x")})
@@ -74,7 +74,7 @@ func TestSDKReplication(t *testing.T) {
 	} {
 		g, err := get()
 		if err != nil {
-			t.Errorf("%s: %v", where, err)
+			t.Errorf("reading the replica (%s): %v", where, err)
 			continue
 		}
 		body, err := io.ReadAll(g.Body)
@@ -160,11 +160,11 @@ func TestReplicationErrors(t *testing.T) {
 		"nowhere":        {"/nobody", rule(dst + filter + rest), 404, "NoSuchBucket"},
 	} {
 		if a := f.do("PUT", c.target+"?replication", c.body); a.status != c.status || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
 		}
 	}
 	if a := f.anonymous("GET", "/src?replication", ""); a.status != 403 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("anonymous GetBucketReplication: got %d %s, want 403", a.status, a.body)
 	}
 }
 

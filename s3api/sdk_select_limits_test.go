@@ -39,9 +39,9 @@ func longQuery(f *fixture) *s3.SelectObjectContentInput {
 	}
 }
 
-// TestSelectsAtOnce checks that the number of concurrent queries is limited, because each needs memory. If the client of a
+// TestConcurrentSelectsAreLimited checks that the number of concurrent queries is limited, because each needs memory. If the client of a
 // query disconnects, the query ends and another one can start.
-func TestSelectsAtOnce(t *testing.T) {
+func TestConcurrentSelectsAreLimited(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.Limits.Selects = 1 })
 	f.bucket("bkt")
 	ctx := context.Background()

@@ -26,7 +26,7 @@ func randomBytes(seed uint64, n int) []byte {
 	return b
 }
 
-func TestSDKObjectLife(t *testing.T) {
+func TestSDKPutGetAndDeleteObject(t *testing.T) {
 	f := start(t)
 	c := f.client()
 	ctx := context.Background()
@@ -46,7 +46,7 @@ func TestSDKObjectLife(t *testing.T) {
 				t.Errorf("ETag %s, want %s", aws.ToString(put.ETag), etag)
 			}
 			if aws.ToString(put.ChecksumCRC32) == "" {
-				t.Error("no CRC32 in the answer to a put with CRC32")
+				t.Error("no CRC32 in the response to a put with CRC32")
 			}
 			get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key})
 			testutil.Must(t, err)

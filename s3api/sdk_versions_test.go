@@ -65,23 +65,23 @@ func TestSDKVersions(t *testing.T) {
 		body, err := io.ReadAll(res.Body)
 		testutil.Must(t, err)
 		if version != "" && aws.ToString(res.VersionId) != version {
-			t.Errorf("version %q answered as %q", version, aws.ToString(res.VersionId))
+			t.Errorf("version %q was returned as %q", version, aws.ToString(res.VersionId))
 		}
 		return string(body)
 	}
 	if v := put("k", "old"); v != "" {
-		t.Errorf("unversioned put answers version %q", v)
+		t.Errorf("unversioned put returned version %q", v)
 	}
 	f.versioning(b, types.BucketVersioningStatusEnabled)
 	if s, err := c.GetBucketVersioning(ctx, &s3.GetBucketVersioningInput{Bucket: &b}); err != nil || s.Status != types.BucketVersioningStatusEnabled {
-		t.Errorf("%+v %v", s, err)
+		t.Errorf("GetBucketVersioning = %+v %v, want Enabled", s, err)
 	}
 	one, two := put("k", "one"), put("k", "two")
 	del, err := c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("k")})
 	testutil.Must(t, err)
 	marker := aws.ToString(del.VersionId)
 	if !aws.ToBool(del.DeleteMarker) || marker == "" {
-		t.Errorf("%+v", del)
+		t.Errorf("DeleteObject = %+v, want a delete marker with a version ID", del)
 	}
 	want := []string{"k " + two + " false", "k " + one + " false", "k null false", "k " + marker + " true marker"}
 	if got := f.allVersions(b, 1000); strings.Join(got, "\n") != strings.Join(want, "\n") {
@@ -99,7 +99,7 @@ func TestSDKVersions(t *testing.T) {
 	cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/k?versionId=" + one)})
 	testutil.Must(t, err)
 	if aws.ToString(cp.CopySourceVersionId) != one || aws.ToString(cp.VersionId) == "" || read("copy", "") != "one" {
-		t.Errorf("%+v", cp)
+		t.Errorf("CopyObject = %+v, want a new version with the content of source version %s", cp, one)
 	}
 	// After the delete marker is deleted, the key exists again.
 	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: []types.ObjectIdentifier{
@@ -107,14 +107,14 @@ func TestSDKVersions(t *testing.T) {
 	testutil.Must(t, err)
 	if len(res.Errors) != 0 || !aws.ToBool(res.Deleted[0].DeleteMarker) || aws.ToString(res.Deleted[0].DeleteMarkerVersionId) != marker ||
 		!aws.ToBool(res.Deleted[1].DeleteMarker) || aws.ToString(res.Deleted[1].DeleteMarkerVersionId) == "" || res.Deleted[1].VersionId != nil {
-		t.Errorf("%+v", res)
+		t.Errorf("DeleteObjects = %+v, want the old delete marker removed and a new one created", res)
 	}
 	if got := read("k", ""); got != "two" {
 		t.Errorf("without the marker: %q", got)
 	}
 	f.versioning(b, types.BucketVersioningStatusSuspended)
 	if v := put("k", "null2"); v != "" {
-		t.Errorf("suspended put answers version %q", v)
+		t.Errorf("suspended put returned version %q", v)
 	}
 	if read("k", "null") != "null2" || read("k", one) != "one" {
 		t.Error("suspended: the wrong versions")
@@ -146,12 +146,12 @@ func TestDeleteMarkerResponses(t *testing.T) {
 			if strings.Contains(target, "versionId") {
 				status, code = http.StatusMethodNotAllowed, "MethodNotAllowed"
 				if a.header.Get("Last-Modified") == "" || a.header.Get("Allow") != "DELETE" {
-					t.Errorf("%s %s: %v", method, target, a.header)
+					t.Errorf("%s %s: got headers %v, want Last-Modified and Allow: DELETE", method, target, a.header)
 				}
 			}
 			if a.status != status || method == "GET" && a.code() != code || a.header.Get("x-amz-delete-marker") != "true" ||
 				a.header.Get("x-amz-version-id") != marker {
-				t.Errorf("%s %s: %d %v %s", method, target, a.status, a.header, a.body)
+				t.Errorf("%s %s: got %d %v %s, want %d %s with the headers of the delete marker", method, target, a.status, a.header, a.body, status, code)
 			}
 		}
 	}
@@ -182,7 +182,7 @@ func TestVersioningErrors(t *testing.T) {
 		"list of no bucket":    {"GET", "/nobody?versions", "", 404, "NoSuchBucket"},
 	} {
 		if a := f.do(c.method, c.target, c.body); a.status != c.status || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want %d %s", name, a.status, a.body, c.status, c.code)
 		}
 	}
 	if a := f.anonymous("GET", "/bkt?versions", ""); a.status != 403 {

@@ -44,7 +44,7 @@ func TestSDKWebsite(t *testing.T) {
 	ctx := context.Background()
 	b := aws.String(f.bucket("site"))
 	if _, err := c.GetBucketWebsite(ctx, &s3.GetBucketWebsiteInput{Bucket: b}); errorCode(err) != "NoSuchWebsiteConfiguration" {
-		t.Errorf("%v", err)
+		t.Errorf("GetBucketWebsite: got %v, want NoSuchWebsiteConfiguration", err)
 	}
 	conf := &types.WebsiteConfiguration{
 		IndexDocument: &types.IndexDocument{Suffix: aws.String("index.html")}, ErrorDocument: &types.ErrorDocument{Key: aws.String("error.html")},
@@ -59,9 +59,9 @@ func TestSDKWebsite(t *testing.T) {
 	got, err := c.GetBucketWebsite(ctx, &s3.GetBucketWebsiteInput{Bucket: b})
 	testutil.Must(t, err)
 	if !reflect.DeepEqual(got.RoutingRules, conf.RoutingRules) || !reflect.DeepEqual(got.IndexDocument, conf.IndexDocument) || !reflect.DeepEqual(got.ErrorDocument, conf.ErrorDocument) {
-		t.Errorf("%+v", got)
+		t.Errorf("GetBucketWebsite = %+v, want %+v", got, conf)
 	}
-	for key, text := range map[string]string{"index.html": "home", "folder/index.html": "inside", "page.html": "page", "a b/index.html": "spaced"} {
+	for key, text := range map[string]string{"index.html": "home", "subdir/index.html": "inside", "page.html": "page", "a b/index.html": "spaced"} {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String(key), Body: strings.NewReader(text), ContentType: aws.String("text/html")})
 		testutil.Must(t, err)
 	}
@@ -83,54 +83,54 @@ func TestSDKWebsite(t *testing.T) {
 		{"GET", "/?versionId=x&policy", 200, "", "home"},
 		{"GET", "/page.html", 200, "", "page"},
 		{"HEAD", "/page.html", 200, "", ""},
-		{"GET", "/folder/", 200, "", "inside"},
-		{"GET", "/folder", 302, "/folder/", ""},
+		{"GET", "/subdir/", 200, "", "inside"},
+		{"GET", "/subdir", 302, "/subdir/", ""},
 		{"GET", "/a%20b", 302, "/a%20b/", ""},
 		{"GET", "/moved", 301, "/page.html", ""},
 		{"GET", "/docs/x/y", 301, "http://" + host + "/documents/x/y", ""},
 		{"GET", "/lost/x", 302, "https://found.example.test/all", ""},
 		{"GET", "/nothing", 404, "", "<h3>An Error Occurred While Attempting to Retrieve a Custom Error Document</h3>\n<ul>\n<li>Code: NoSuchKey</li>\n<li>Message: The specified key does not exist.</li>\n<li>Key: error.html</li>"},
 		{"HEAD", "/nothing", 404, "", ""},
-		{"GET", "/folder/none/", 404, "", "<li>Key: folder/none/index.html</li>"},
+		{"GET", "/subdir/none/", 404, "", "<li>Key: subdir/none/index.html</li>"},
 		{"POST", "/page.html", 405, "", "<title>405 Method Not Allowed</title>"},
 		{"DELETE", "/page.html", 405, "", "<li>Method: DELETE</li>\n<li>ResourceType: OBJECT</li>"},
 	} {
 		a := f.visit(f.addr, q.method, host, q.target)
 		if a.status != q.status || a.header.Get("Location") != q.location || !strings.Contains(a.body, q.inBody) {
-			t.Errorf("%s %s: %d %v %s", q.method, q.target, a.status, a.header, a.body)
+			t.Errorf("%s %s: got %d %v %s, want %d with Location %q and %q in the body", q.method, q.target, a.status, a.header, a.body, q.status, q.location, q.inBody)
 		}
 	}
 	if a := f.visit(f.addr, "GET", host, "/nothing"); a.header.Get("x-amz-error-code") != "NoSuchKey" || !strings.HasPrefix(a.header.Get("Content-Type"), "text/html") {
-		t.Errorf("%v", a.header)
+		t.Errorf("missing page: got headers %v, want an HTML error with code NoSuchKey", a.header)
 	}
 	if a := f.visit(f.addr, "GET", host, "/page.html", "Range: bytes=1-2"); a.status != 206 || a.body != "ag" {
-		t.Errorf("%d %q", a.status, a.body)
+		t.Errorf("range of a page: got %d %q, want 206 with bytes 1 and 2", a.status, a.body)
 	}
 	if a := f.visit(f.addr, "GET", host, "/page.html", "If-None-Match: *"); a.status != 304 {
-		t.Errorf("%d %q", a.status, a.body)
+		t.Errorf("page with If-None-Match: got %d %q, want 304", a.status, a.body)
 	}
 	f.do("PUT", "/site/error.html", "sorry")
 	if a := f.visit(f.addr, "GET", host, "/nothing"); a.status != 404 || a.body != "sorry" {
-		t.Errorf("%d %q", a.status, a.body)
+		t.Errorf("missing page: got %d %q, want 404 with the error document", a.status, a.body)
 	}
 	// Requests to the REST endpoint of the bucket are not affected.
-	if a := f.anonymous("GET", "/site/folder", ""); a.status != 404 || a.code() != "NoSuchKey" {
-		t.Errorf("%d %s", a.status, a.body)
+	if a := f.anonymous("GET", "/site/subdir", ""); a.status != 404 || a.code() != "NoSuchKey" {
+		t.Errorf("REST request for a directory: got %d %s, want 404 NoSuchKey", a.status, a.body)
 	}
 
 	_, err = c.PutBucketWebsite(ctx, &s3.PutBucketWebsiteInput{Bucket: b, WebsiteConfiguration: &types.WebsiteConfiguration{
 		RedirectAllRequestsTo: &types.RedirectAllRequestsTo{HostName: aws.String("other.example.test"), Protocol: types.ProtocolHttps}}})
 	testutil.Must(t, err)
 	if a := f.visit(f.addr, "GET", host, "/x/y"); a.status != 301 || a.header.Get("Location") != "https://other.example.test/x/y" {
-		t.Errorf("%d %v", a.status, a.header)
+		t.Errorf("website that redirects all requests: got %d %v, want 301 to the other host", a.status, a.header)
 	}
 	_, err = c.DeleteBucketWebsite(ctx, &s3.DeleteBucketWebsiteInput{Bucket: b})
 	testutil.Must(t, err)
 	if a := f.visit(f.addr, "GET", host, "/"); a.status != 404 || !strings.Contains(a.body, "<li>Code: NoSuchWebsiteConfiguration</li>\n<li>Message: The specified bucket does not have a website configuration</li>\n<li>BucketName: site</li>") {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("bucket without a website: got %d %s, want 404 NoSuchWebsiteConfiguration", a.status, a.body)
 	}
 	if a := f.visit(f.addr, "GET", "nobody.web.example.test", "/"); a.status != 404 || !strings.Contains(a.body, "<li>Code: NoSuchBucket</li>") {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("website of a missing bucket: got %d %s, want 404 NoSuchBucket", a.status, a.body)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestWebsiteListener(t *testing.T) {
 	f.putPolicy("site", publicRead)
 	f.do("PUT", "/site/home", "hello")
 	if a := f.do("PUT", "/site?website", "<WebsiteConfiguration><IndexDocument><Suffix>home</Suffix></IndexDocument></WebsiteConfiguration>"); a.status != 200 {
-		t.Fatalf("%d %s", a.status, a.body)
+		t.Fatalf("PutBucketWebsite: got %d %s, want 200", a.status, a.body)
 	}
 	h, err := httpd.New(httpd.Config{Handler: f.server.WebsiteHandler(), Broken: f.server.Broken})
 	testutil.Must(t, err)
@@ -155,7 +155,7 @@ func TestWebsiteListener(t *testing.T) {
 	addr := ln.Addr().String()
 	for host, status := range map[string]int{"site": 200, "site.web.example.test": 200, "SITE:80": 200, "www.example.test": 404, "127.0.0.1": 404} {
 		if a := f.visit(addr, "GET", host, "/"); a.status != status || status == 200 && a.body != "hello" {
-			t.Errorf("%s: %d %s", host, a.status, a.body)
+			t.Errorf("GET with host %s: got %d %s, want %d (with the index document if 200)", host, a.status, a.body, status)
 		}
 	}
 	testutil.Must(t, h.Shutdown(context.Background()))
@@ -190,10 +190,10 @@ func TestWebsiteErrors(t *testing.T) {
 		"many rules": {conf(index + "<RoutingRules>" + strings.Repeat("<RoutingRule><Redirect><HostName>h</HostName></Redirect></RoutingRule>", 51) + "</RoutingRules>"), "InvalidRequest"},
 	} {
 		if a := f.do("PUT", "/site?website", c.body); a.status != 400 || a.code() != c.code {
-			t.Errorf("%s: %d %s", name, a.status, a.body)
+			t.Errorf("%s: got %d %s, want 400 %s", name, a.status, a.body, c.code)
 		}
 	}
 	if a := f.anonymous("GET", "/site?website", ""); a.status != 403 {
-		t.Errorf("%d %s", a.status, a.body)
+		t.Errorf("anonymous GetBucketWebsite: got %d %s, want 403", a.status, a.body)
 	}
 }

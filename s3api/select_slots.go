@@ -17,7 +17,7 @@ const selectTimeSlice = 50 * time.Millisecond
 // same time. At least one processor remains for other requests.
 type selects struct {
 	open      chan struct{}
-	anonymous chan struct{} // of these, the anonymous ones
+	anonymous chan struct{} // the anonymous queries among them
 	running   chan struct{}
 }
 

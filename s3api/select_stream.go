@@ -14,7 +14,7 @@ import (
 
 const (
 	selectBatch = 64 << 10    // bytes of records that are sent at once
-	selectBeat  = time.Second // maximum interval between messages, so that the client and the server notice if the other one is gone
+	selectBeat  = time.Second // maximum interval between messages, so that the client and the server each notice a lost connection
 )
 
 // selectStream is the response to a SelectObjectContent. The query runs while it is read.

@@ -45,7 +45,8 @@ func TestSignatureV2(t *testing.T) {
 	}
 }
 
-// Clients presign without asking the server, so URLs exist also for operations that it refuses with Version 2.
+// Clients presign URLs without contacting the server, so Version 2 URLs also exist for operations that the server
+// refuses with Version 2.
 func TestSignatureV2URLDeletesNoBucket(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
@@ -193,7 +194,7 @@ func TestSignatureV2IsUnambiguous(t *testing.T) {
 		"/bkt/m?x-amz-meta-b=2&X-Amz-Meta-%61=%31": 200,
 	} {
 		if a := f.anonymous("PUT", changed+"&"+signature, "x"); a.status != want {
-			t.Errorf("%s: %d %s", changed, a.status, a.body)
+			t.Errorf("PUT %s with the original signature: got %d %s, want %d", changed, a.status, a.body, want)
 		}
 	}
 	if a := f.do("HEAD", "/bkt/m", ""); a.header.Get("x-amz-meta-a") != "1" || a.header.Get("x-amz-meta-b") != "2" {
@@ -245,7 +246,7 @@ func TestHoistedHeaders(t *testing.T) {
 		return f.anonymous("PUT", link+"&"+f.presignV4("PUT", link), body, header...)
 	}
 	if a := put("x-amz-checksum-crc32=AAAAAA%3D%3D&x-amz-meta-m=1&x-amz-sdk-checksum-algorithm=CRC32&x-id=PutObject", "body"); a.status != 200 {
-		t.Fatalf("%d %s", a.status, a.body)
+		t.Fatalf("PutObject with hoisted headers: got %d %s, want 200", a.status, a.body)
 	}
 	if a := f.do("GET", "/bkt/k", ""); a.header.Get("x-amz-meta-m") != "1" || a.body != "body" {
 		t.Errorf("metadata: %v", a.header)

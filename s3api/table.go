@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// operations returns the operation table. It has all operations of S3. Those without a handler are answered with
-// NotImplemented, and requests without a row with MethodNotAllowed.
+// operations returns the operation table, which has all operations of S3. Operations without a handler return
+// NotImplemented, and requests without a row return MethodNotAllowed.
 func operations() []operation {
 	const (
 		get, head, put, post, del = http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodDelete

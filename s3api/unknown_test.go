@@ -15,9 +15,9 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestBodiesOfTheUnknownHaveATime checks that unauthenticated documents and forms must be complete within a time limit,
+// TestUnauthenticatedBodiesHaveADeadline checks that unauthenticated documents and forms must be complete within a time limit,
 // even if the client sends data all the time. Signed requests have no such limit.
-func TestBodiesOfTheUnknownHaveATime(t *testing.T) {
+func TestUnauthenticatedBodiesHaveADeadline(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.Limits.UnknownTime = 300 * time.Millisecond })
 	f.bucket("bkt")
 	half := strings.Repeat(" ", 9000) // the first 8 KiB are read with the header
@@ -60,9 +60,9 @@ func TestBodiesOfTheUnknownHaveATime(t *testing.T) {
 	}
 }
 
-// TestMemoryOfAnonymousRequests checks that the memory for anonymous requests is limited, and that this does not affect
+// TestMemoryOfAnonymousRequestsIsLimited checks that the memory for anonymous requests is limited, and that this does not affect
 // signed requests.
-func TestMemoryOfAnonymousRequests(t *testing.T) {
+func TestMemoryOfAnonymousRequestsIsLimited(t *testing.T) {
 	f := start(t, func(c *s3api.Config) {
 		c.HTTPClients = httpd.NewClients(100, 400_000, []netip.Prefix{netip.MustParsePrefix("127.0.0.1/32")})
 	})

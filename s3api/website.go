@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/s3err"
 )
 
-// A website is a bucket that browsers read under its own host name. It has index documents for folders, error documents and
-// redirects. All requests are anonymous, so only objects with public access are visible.
+// A website is a bucket that browsers read under its own host name. It has index documents for directories, error
+// documents and redirects. All requests are anonymous, so only objects with public access are visible.
 
 // websiteKey marks requests to the listener for websites.
 const websiteKey = "s3api.website"
@@ -94,7 +94,7 @@ func (r *request) serveWebsite() (*response, error) {
 		resp.set("Location", "/"+string(appendPathEscaped(nil, key))+"/")
 		return resp, nil
 	}
-	if e.Status < http.StatusBadRequest { // it is no error, but means not modified
+	if e.Status < http.StatusBadRequest { // Not Modified is not a failure
 		return nil, e
 	}
 	return r.websiteError(w, key, e), nil

@@ -23,8 +23,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// TestOddKeys checks that keys are returned exactly as they were sent, in paths and in listings.
-func TestOddKeys(t *testing.T) {
+// TestUnusualKeysRoundTrip checks that keys are returned exactly as they were sent, in paths and in listings.
+func TestUnusualKeysRoundTrip(t *testing.T) {
 	f := start(t)
 	c := f.client()
 	ctx := context.Background()
@@ -78,7 +78,7 @@ func TestVirtualHost(t *testing.T) {
 		{"elsewhere.org", "/plain/k7", "plain", "k7"},
 	} {
 		if a := f.do("PUT", c.target, c.key, "Host: "+c.host); a.status != 200 {
-			t.Errorf("%s%s: %d %s", c.host, c.target, a.status, a.body)
+			t.Errorf("PUT %s%s: got %d %s, want 200", c.host, c.target, a.status, a.body)
 			continue
 		}
 		key := strings.ReplaceAll(url.PathEscape(c.key), "%2F", "/")
@@ -132,7 +132,7 @@ func TestConditionalReads(t *testing.T) {
 	}
 }
 
-func TestRanges(t *testing.T) {
+func TestRangeRequests(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	f.do("PUT", "/bkt/k", "0123456789", "x-amz-checksum-crc32: "+crc32Of("0123456789"))
@@ -298,8 +298,8 @@ func TestExpectContinue(t *testing.T) {
 	f.events.waitFor(t, a.header.Get("x-amz-request-id"))
 }
 
-// TestBrokenUploads checks that nothing is stored if a client stops sending or disconnects before the end of the body.
-func TestBrokenUploads(t *testing.T) {
+// TestInterruptedUploadsStoreNothing checks that nothing is stored if a client stops sending or disconnects before the end of the body.
+func TestInterruptedUploadsStoreNothing(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{BodyIdle: 300 * time.Millisecond} })
 	f.bucket("bkt")
 	for _, size := range []int{100, 100_000} {
@@ -330,9 +330,9 @@ func TestBrokenUploads(t *testing.T) {
 	}
 }
 
-// TestBrokenDownloads checks that clients that disconnect during a download leave no resources in use. goleak finds
+// TestInterruptedDownloadsLeakNothing checks that clients that disconnect during a download leave no resources in use. goleak finds
 // goroutines, and Close of the object service waits for readers.
-func TestBrokenDownloads(t *testing.T) {
+func TestInterruptedDownloadsLeakNothing(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	body := string(randomBytes(5, 8<<20))
@@ -371,7 +371,7 @@ func TestBrokenDownloads(t *testing.T) {
 	}
 }
 
-func TestBrokenRequests(t *testing.T) {
+func TestMalformedRequestsAreRefused(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{HeaderTimeout: 300 * time.Millisecond} })
 	for name, c := range map[string]struct{ send, code string }{
 		"garbage":         {"\x16\x03\x01\x02\x00\r\n\r\n", "BadRequest"},
@@ -395,8 +395,8 @@ func TestBrokenRequests(t *testing.T) {
 
 var volatile = regexp.MustCompile(`<(LastModified|CreationDate|RequestId|HostId|ID|Initiated|UploadId|NextUploadIdMarker)>[^<]*<`)
 
-// TestGolden compares complete documents.
-func TestGolden(t *testing.T) {
+// TestResponsesMatchGoldenDocuments compares complete documents.
+func TestResponsesMatchGoldenDocuments(t *testing.T) {
 	f := start(t)
 	f.bucket("gold")
 	f.do("PUT", "/gold/a%20b/%3C%26%3E", "x", "x-amz-checksum-sha256: LXEWQrcmsEQBYnyp+6wy9chTD7GQPMTbAiWHF5IaSIE=")
@@ -443,9 +443,9 @@ func TestGolden(t *testing.T) {
 	}
 }
 
-// TestNoAliasing checks that concurrent requests on few connections do not get strings of each other, because fasthttp
+// TestConcurrentRequestsShareNoBuffers checks that concurrent requests on few connections do not get strings of each other, because fasthttp
 // reuses its buffers.
-func TestNoAliasing(t *testing.T) {
+func TestConcurrentRequestsShareNoBuffers(t *testing.T) {
 	f := start(t)
 	c := f.client()
 	ctx := context.Background()
@@ -497,8 +497,8 @@ func TestIfRange(t *testing.T) {
 	}
 }
 
-// TestStalledReader checks that the server disconnects a client that stops reading, and releases the object.
-func TestStalledReader(t *testing.T) {
+// TestStalledReaderIsDisconnected checks that the server disconnects a client that stops reading, and releases the object.
+func TestStalledReaderIsDisconnected(t *testing.T) {
 	f := start(t, func(c *s3api.Config) { c.HTTP = httpd.Limits{WriteIdle: 400 * time.Millisecond} })
 	f.bucket("bkt")
 	if a := f.do("PUT", "/bkt/big", string(randomBytes(5, 16<<20))); a.status != 200 {
@@ -521,9 +521,9 @@ func TestStalledReader(t *testing.T) {
 	}
 }
 
-// TestPlainChunks checks bodies with Transfer-Encoding: chunked. They are refused unless the request has the decoded
+// TestTransferEncodingChunkedNeedsDecodedLength checks bodies with Transfer-Encoding: chunked. They are refused unless the request has the decoded
 // length, as at Amazon.
-func TestPlainChunks(t *testing.T) {
+func TestTransferEncodingChunkedNeedsDecodedLength(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	for target, c := range map[string]struct {
@@ -551,9 +551,9 @@ func TestPlainChunks(t *testing.T) {
 	}
 }
 
-// TestWrongLengthCloses checks a body that is longer than its Content-Length. The remaining bytes must not be read as
+// TestWrongContentLengthClosesConnection checks a body that is longer than its Content-Length. The remaining bytes must not be read as
 // another request.
-func TestWrongLengthCloses(t *testing.T) {
+func TestWrongContentLengthClosesConnection(t *testing.T) {
 	f := start(t)
 	f.bucket("bkt")
 	r := newRequest("PUT", "/bkt/k", "bar", "Content-MD5: N7UdGUp1E+RbVvZSTy1R8g==") // MD5 of "bar"
@@ -566,7 +566,7 @@ func TestWrongLengthCloses(t *testing.T) {
 	_, err := io.WriteString(c, r.wire())
 	testutil.Must(t, err)
 	if a := c.read("PUT"); a.status != 400 || a.code() != "BadDigest" {
-		t.Errorf("%d %s %v", a.status, a.body, a.header)
+		t.Errorf("PUT: got %d %s %v, want 400 BadDigest", a.status, a.body, a.header)
 	}
 	if _, err := c.br.ReadByte(); !errors.Is(err, io.EOF) {
 		t.Error("the connection goes on")
@@ -588,7 +588,7 @@ func TestContentEncodingWithoutEnvelope(t *testing.T) {
 			r.header = append(r.header, "x-amz-decoded-content-length: 1")
 		}
 		if a := f.send(r); a.status != 200 {
-			t.Errorf("%q: %d %s", sent, a.status, a.body)
+			t.Errorf("PUT with Content-Encoding %q: got %d %s, want 200", sent, a.status, a.body)
 		}
 		if a := f.do("HEAD", "/bkt/k", ""); a.header.Get("Content-Encoding") != want {
 			t.Errorf("%q: %q, want %q", sent, a.header.Get("Content-Encoding"), want)

@@ -13,12 +13,12 @@ import (
 func TestParse(t *testing.T) {
 	for name, want := range map[string]compat.Dialect{"aws": {}, "ceph": compat.Ceph()} {
 		if d, err := compat.Parse(name); err != nil || d != want {
-			t.Errorf("%s: %+v, %v", name, d, err)
+			t.Errorf("Parse(%q) = %+v, %v, want %+v", name, d, err, want)
 		}
 	}
 	for _, name := range []string{"", "AWS", "minio"} {
 		if d, err := compat.Parse(name); err == nil || d != compat.Amazon() || !strings.Contains(err.Error(), "neither aws nor ceph") {
-			t.Errorf("%q: %+v, %v", name, d, err)
+			t.Errorf("Parse(%q) = %+v, %v, want the default dialect and an error that names both dialects", name, d, err)
 		}
 	}
 }

@@ -42,10 +42,10 @@ func (ts *Targets) of(ctx context.Context, account, name string) (Target, error)
 	return t, err
 }
 
-// The replicas of different accounts never overwrite each other, because their keys begin with the account id. One account
-// may be exempt: if a target was first made for a single account, the replicas of that account have the keys of the
-// originals, so that the bucket is a mirror. They keep them when more accounts are added. For targets of older versions,
-// which name no accounts, this is the operator's account.
+// The replicas of different accounts never overwrite each other, because their keys begin with the account ID. One
+// account may be exempt: if a target was created for a single account, the replicas of that account have the keys of
+// the originals, so that the target bucket has the same layout as the source. The replicas keep these keys when more
+// accounts are added. For targets of older versions, which name no accounts, the exempt account is the operator's.
 
 // keyOf returns the key of a replica in the bucket of the target.
 func (t *Target) keyOf(account, key string) (string, error) {

@@ -28,14 +28,14 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	// What the NATS server of the tests leaves behind.
+	// Goroutines that the embedded NATS server leaves running.
 	goleak.VerifyTestMain(m, goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*Server).gracefulShutdown"),
 		goleak.IgnoreAnyFunction("github.com/nats-io/nats-server/v2/server.(*ipQueue[...]).recycle"))
 }
 
 var ctx = context.Background()
 
-// account is whose targets most tests are about: all that name none are given to it.
+// account is the default account of the test targets: every target that names no accounts is assigned to it.
 const account = "123456789012"
 
 func open(t *testing.T) (*delivery.Targets, *delivery.Publisher, kv.Store) {
@@ -55,18 +55,18 @@ func open(t *testing.T) (*delivery.Targets, *delivery.Publisher, kv.Store) {
 	return ts, p, store
 }
 
-func TestTargets(t *testing.T) {
+func TestTargetsAreStoredAndValidated(t *testing.T) {
 	ts, p, store := open(t)
 	secret := "very secret secret"
 	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "queue", Kind: delivery.SQS, URL: "http://sqs.example/1/queue", AccessKey: "AK", Secret: iam.NewSecret(secret)}))
 	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: "https://hook.example/x"}))
 	got, err := ts.Get(ctx, "queue")
 	if err != nil || got.Secret.Reveal() != secret || got.AccessKey != "AK" || got.Created.IsZero() {
-		t.Errorf("%+v %v", got, err)
+		t.Errorf("Get = %+v %v, want the target with its secret, access key and creation time", got, err)
 	}
 	all, err := ts.List(ctx)
 	if err != nil || len(all) != 2 || all[0].Name != "hook" {
-		t.Errorf("%+v %v", all, err)
+		t.Errorf("List = %+v %v, want 2 targets with hook first", all, err)
 	}
 	if strings.Contains(fmt.Sprintf("%+v %#v", all, all), secret) {
 		t.Error("a target prints its secret")
@@ -104,12 +104,12 @@ func TestTargets(t *testing.T) {
 	} {
 		bad.Accounts = []string{account}
 		if err := ts.Put(ctx, bad); errs.KindOf(err) != errs.Invalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Put with %s: got %v, want an error of kind Invalid", name, err)
 		}
 	}
 }
 
-func TestWebhook(t *testing.T) {
+func TestPublishToWebhook(t *testing.T) {
 	ts, p, _ := open(t)
 	status := http.StatusNoContent
 	var got []string
@@ -125,7 +125,7 @@ func TestWebhook(t *testing.T) {
 	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "hook", Kind: delivery.Webhook, URL: hook.URL + "/events", Secret: iam.NewSecret("token")}))
 	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:webhook:::hook", []byte(`{"a":1}`)))
 	if len(got) != 1 || got[0] != `POST /events application/json Bearer token {"a":1}` {
-		t.Errorf("%q", got)
+		t.Errorf("the webhook received %q, want one JSON POST to /events with the bearer token", got)
 	}
 	for _, status = range []int{500, 404, http.StatusFound} {
 		if err := p.Publish(ctx, account, "arn:aureole:webhook:::hook", nil); err == nil {
@@ -137,7 +137,7 @@ func TestWebhook(t *testing.T) {
 	}
 }
 
-func TestNATS(t *testing.T) {
+func TestPublishToNATS(t *testing.T) {
 	ts, p, _ := open(t)
 	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: -1, JetStream: true, StoreDir: t.TempDir(), NoSigs: true, NoLog: true, Username: "u", Password: "p"})
 	testutil.Must(t, err)
@@ -157,10 +157,10 @@ func TestNATS(t *testing.T) {
 	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("one")))
 	m, err := sub.NextMsg(5 * time.Second)
 	if err != nil || string(m.Data) != "one" {
-		t.Fatalf("%v %v", m, err)
+		t.Fatalf("NextMsg = %v %v, want the message one", m, err)
 	}
 
-	// A stream has to confirm.
+	// With JetStream, a publish succeeds only if a stream acknowledges it.
 	target.Stream, target.Subject = true, "kept.events"
 	testutil.Must(t, ts.Put(ctx, target))
 	soon, cancel := context.WithTimeout(ctx, 3*time.Second)
@@ -174,7 +174,7 @@ func TestNATS(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("two")))
 	if kept, err := stream.GetLastMsgForSubject(ctx, "kept.events"); err != nil || string(kept.Data) != "two" {
-		t.Errorf("%v %v", kept, err)
+		t.Errorf("last message of the stream = %v %v, want two", kept, err)
 	}
 	target.Secret = iam.NewSecret("wrong")
 	testutil.Must(t, ts.Put(ctx, target))
@@ -183,8 +183,8 @@ func TestNATS(t *testing.T) {
 	}
 }
 
-// The SDK's client speaks to a listener that shows what it says; no server of SQS runs here.
-func TestSQS(t *testing.T) {
+// The SDK client talks to a fake HTTP endpoint that records its requests; no real SQS server runs.
+func TestPublishToSQS(t *testing.T) {
 	ts, p, _ := open(t)
 	var seen []string
 	queue := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -204,6 +204,6 @@ func TestSQS(t *testing.T) {
 	testutil.Must(t, ts.Put(ctx, delivery.Target{Accounts: []string{account}, Name: "q", Kind: delivery.SQS, URL: url, AccessKey: "AK", Secret: iam.NewSecret("s")}))
 	testutil.Must(t, p.Publish(ctx, account, "arn:aws:sqs:us-east-1:123456789012:q", []byte("message")))
 	if len(seen) != 1 || seen[0] != "AmazonSQS.SendMessage "+url+" message" {
-		t.Errorf("%q", seen)
+		t.Errorf("the queue received %q, want one SendMessage with the published message", seen)
 	}
 }

@@ -1,6 +1,6 @@
 // Package delivery sends data to other systems: notifications of changes to webhooks, NATS subjects and SQS queues, and
-// replicas of objects to S3 endpoints. These systems are called targets. The operator defines them, and users can only
-// refer to their names, so that no user can make the server send requests to an address of his choice.
+// replicas of objects to S3 endpoints. These systems are called targets. The operator defines the targets, and users
+// can only refer to them by name, so that no user can make the server send requests to an arbitrary address.
 //
 // Each target names the accounts that may use it. For other accounts it does not exist. Replicas of different accounts
 // never overwrite each other.

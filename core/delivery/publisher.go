@@ -76,8 +76,8 @@ func (p *Publisher) Find(ctx context.Context, account, arn string) error {
 	return err
 }
 
-// patience is the timeout for the confirmation of a message.
-const patience = 30 * time.Second
+// confirmTimeout is the timeout for the confirmation of a message.
+const confirmTimeout = 30 * time.Second
 
 // Publish sends a message and returns once the receiver has confirmed it.
 func (p *Publisher) Publish(ctx context.Context, account, arn string, message []byte) error {
@@ -85,7 +85,7 @@ func (p *Publisher) Publish(ctx context.Context, account, arn string, message []
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	switch t.Kind {
 	case Webhook:
@@ -101,7 +101,7 @@ func (p *Publisher) Publish(ctx context.Context, account, arn string, message []
 	return nil
 }
 
-// errStatus means that a receiver answered with a status other than success.
+// errStatus means that a receiver responded with a status other than success.
 var errStatus = errors.New("delivery: refused by the receiver")
 
 // post sends a message to a webhook.
@@ -150,7 +150,7 @@ func (p *Publisher) publishNATS(ctx context.Context, t *Target, message []byte) 
 	return conn.FlushWithContext(ctx)
 }
 
-// natsConn returns the connection for a target. It makes a new one if the target's server or credentials have changed.
+// natsConn returns the connection for a target. It reconnects if the target's server or credentials have changed.
 func (p *Publisher) natsConn(t *Target) (*nats.Conn, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -134,7 +134,7 @@ func putParts(ctx context.Context, at location, o *replication.Replica, options 
 		return err
 	}
 	defer func() {
-		if err != nil { // the next try starts a new upload
+		if err != nil { // the next attempt starts a new upload
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTime)
 			defer cancel()
 			_ = c.AbortMultipartUpload(ctx, at.bucket, at.key, id)
@@ -226,7 +226,7 @@ func annotationRefusal(status int, body []byte) error {
 	return refusal(minio.ErrorResponse{StatusCode: status, Code: http.StatusText(status), Message: string(body)})
 }
 
-// DeleteReplica deletes a replica. If the bucket has versioning, this makes a delete marker.
+// DeleteReplica deletes a replica. If the bucket has versioning, this creates a delete marker.
 func (r *Replicator) DeleteReplica(ctx context.Context, to replication.RemoteBucket, key string) error {
 	at, err := r.location(ctx, to, key)
 	if err != nil {
@@ -235,7 +235,8 @@ func (r *Replicator) DeleteReplica(ctx context.Context, to replication.RemoteBuc
 	return refusal(at.client.RemoveObject(ctx, at.bucket, at.key, minio.RemoveObjectOptions{}))
 }
 
-// refusal wraps replication.ErrRefused around errors that another try would not resolve, and returns other errors unchanged.
+// refusal wraps replication.ErrRefused around errors that a retry would not resolve, and returns other errors
+// unchanged.
 func refusal(err error) error {
 	if err == nil {
 		return nil

@@ -75,7 +75,7 @@ func (s *ConfigService) putAccountAccess(ctx context.Context, who *iam.Principal
 	return err
 }
 
-// ofAccount checks that the principal may do action to an account. Only principals of the account itself ever may.
+// ofAccount checks that the principal may perform action on an account. Principals of other accounts are always denied.
 func (s *ConfigService) ofAccount(ctx context.Context, who *iam.Principal, action, account string) error {
 	if who.Anonymous || who.AccountID != account {
 		return errs.New(errs.Denied, iam.AccessDenied, "Access Denied")

@@ -77,8 +77,8 @@ func (az *authorizer) allowedByACL(ctx context.Context, who *iam.Principal, b *b
 	return az.decide(ctx, who, b, q, r)
 }
 
-// aclOf returns the access control list and the owner of the object that a question is about. If the object does not exist,
-// the owner is that of the bucket.
+// aclOf returns the access control list and the owner of the object that an access request is about. If the object does
+// not exist, the owner is the bucket's owner.
 func (az *authorizer) aclOf(ctx context.Context, b *bucket, q *accessRequest) (grantList, Owner, error) {
 	if q.owner != "" {
 		return nil, az.ownerOf(ctx, b, q.owner), nil

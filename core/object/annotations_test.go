@@ -78,7 +78,7 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 				res := w.annotate("bkt", "k", "", name, want[name])
 				if (res.ETag == etagOf([]byte(want[name]))) != (enc.Method <= object.EncryptS3) || res.Encryption.Method != enc.Method ||
 					len(res.Checksums) != 1 || res.Checksums[0].Algorithm != checksum.CRC64NVME {
-					t.Errorf("%d: %+v", n, res)
+					t.Errorf("case %d: got annotation %+v, want the object's encryption, a CRC64NVME checksum, and an MD5 ETag only up to SSE-S3", n, res)
 				}
 			}
 			w.wantAnnotations("bkt", "k", "", want)
@@ -107,9 +107,9 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 	testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 }
 
-// TestAnnotationRules checks the errors in the Amazon S3 User Guide ("Annotating your objects") and in its list of error
+// TestInvalidAnnotationRequestsAreRefused checks the errors in the Amazon S3 User Guide ("Annotating your objects") and in its list of error
 // codes.
-func TestAnnotationRules(t *testing.T) {
+func TestInvalidAnnotationRequestsAreRefused(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
 	etag := w.put("bkt", "k", []byte("x")).ETag
@@ -164,7 +164,7 @@ func TestAnnotationRules(t *testing.T) {
 			"Delete": func() (*object.AnnotationResult, error) { return w.Annotations.DeleteAnnotation(ctx, alice, in) },
 		}[action]()
 		if errs.KindOf(err) != errs.Denied {
-			t.Errorf("%s: %v", action, err)
+			t.Errorf("%s: got %v, want an error of kind Denied", action, err)
 		}
 	}
 	w.rules.set()
@@ -214,8 +214,8 @@ func TestAnnotationLimitAndPages(t *testing.T) {
 	w.wantAnnotations("bkt", "k", "", map[string]string{})
 }
 
-// TestAnnotationsOfVersions checks that each version has its own annotations, which exist as long as the version.
-func TestAnnotationsOfVersions(t *testing.T) {
+// TestEachVersionHasItsOwnAnnotations checks that each version has its own annotations, which exist as long as the version.
+func TestEachVersionHasItsOwnAnnotations(t *testing.T) {
 	w := lockWorld(t)
 	first := w.put("lck", "k", []byte("1")).VersionID
 	one, two := map[string]string{"a": words(3000)}, map[string]string{"a": "of the second", "b": words(20_000)}
@@ -224,7 +224,7 @@ func TestAnnotationsOfVersions(t *testing.T) {
 	w.wantAnnotations("lck", "k", "", map[string]string{})
 	for name, payload := range two {
 		if res := w.annotate("lck", "k", "", name, payload); res.VersionID != second {
-			t.Errorf("%+v", res)
+			t.Errorf("annotating the current version returned %+v, want version %s", res, second)
 		}
 	}
 	w.wantAnnotations("lck", "k", first, one)
@@ -254,7 +254,7 @@ func TestAnnotationsOfVersions(t *testing.T) {
 	u, err := w.Quotas.UsageOf(ctx, alice, "lck")
 	testutil.Must(t, err)
 	if u.Bytes != 0 || u.Objects != 0 {
-		t.Errorf("%+v", u)
+		t.Errorf("usage = %+v, want zero", u)
 	}
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left", left)
@@ -308,7 +308,7 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 	testutil.Must(t, err)
 	res.Body.Close()
 	if res.Encryption.Method != object.EncryptKMS || res.Checksums[0].Algorithm != checksum.XXHASH3 || res.ETag == etagOf([]byte(want["c"])) {
-		t.Errorf("%+v", res)
+		t.Errorf("copied annotation = %+v, want SSE-KMS, an XXHASH3 checksum and an ETag that is not the MD5", res)
 	}
 	for _, at := range [][2]string{{"bkt", "renamed"}, {"bkt", "k"}, {"plain", "k"}, {"plain", "sealed"}, {"plain", "without"}} {
 		_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: at[0], Key: at[1]})
@@ -316,7 +316,7 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 	}
 	for _, bucket := range []string{"bkt", "plain"} {
 		if u, err := w.Quotas.UsageOf(ctx, alice, bucket); err != nil || u != (object.Usage{}) {
-			t.Errorf("%s: %+v %v", bucket, u, err)
+			t.Errorf("UsageOf(%s) = %+v, %v, want zero", bucket, u, err)
 		}
 	}
 	if left := w.collect(0); left != 0 {
@@ -357,11 +357,11 @@ func TestAnnotationsAreReplicated(t *testing.T) {
 		testutil.Must(t, err)
 		res.Body.Close()
 		if res.Replication != object.ReplicationReplica {
-			t.Errorf("%+v", res)
+			t.Errorf("replicated annotation = %+v, want the replication status REPLICA", res)
 		}
 		f.mu.Lock()
 		if !slices.Contains(f.log, "annotate away/k b 3 two") {
-			t.Errorf("%q", f.log)
+			t.Errorf("the remote received %q, want annotation b among the calls", f.log)
 		}
 		f.mu.Unlock()
 		w.rules.set("s3:ReplicateObject")
@@ -390,10 +390,10 @@ func TestAnnotationsExpire(t *testing.T) {
 		}
 		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)}})
 		if r := w.pass(); r.Expired != 5 {
-			t.Errorf("%+v", r)
+			t.Errorf("lifecycle pass = %+v, want 5 expired", r)
 		}
 		if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
-			t.Errorf("%+v %v", u, err)
+			t.Errorf("UsageOf after expiration = %+v %v, want zero", u, err)
 		}
 		if left := w.collect(0); left != 0 {
 			t.Errorf("%d blobs left", left)
@@ -407,15 +407,15 @@ func TestAnnotationsExpire(t *testing.T) {
 		_, err := notifying.Annotations.DeleteAnnotation(ctx, alice, &object.AnnotationInput{Bucket: "bkt", Key: "k", Name: "n"})
 		testutil.Must(t, err)
 		if got := p.wait(t, 3); !strings.Contains(got[1], "ObjectAnnotation:Put") || !strings.Contains(got[2], "ObjectAnnotation:Delete") {
-			t.Errorf("%q", got)
+			t.Errorf("events = %q, want ObjectAnnotation:Put second and ObjectAnnotation:Delete third", got)
 		}
 	})
 }
 
-// TestAnnotationsThroughPowerCuts cuts the power at random moments. Afterwards an object must have the acknowledged
+// TestAnnotationsSurvivePowerCuts cuts the power at random moments. Afterwards an object must have the acknowledged
 // annotations, or those that the current operation was about to write. The counters must be right, and there must be no
 // unused blobs.
-func TestAnnotationsThroughPowerCuts(t *testing.T) {
+func TestAnnotationsSurvivePowerCuts(t *testing.T) {
 	type state struct {
 		body  string
 		notes map[string]string

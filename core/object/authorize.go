@@ -87,18 +87,18 @@ type authorizer struct {
 // accessRequest asks whether a principal may do something to a bucket or to a key in it.
 type accessRequest struct {
 	action, key   string
-	version       string              // of the key; "" if the question is not about a specific version
+	version       string              // of the key; "" if the request is not about a specific version
 	owner         string              // account that owns the object, if it is known and is not the bucket's
 	replacedOwner string              // account that owns what the action would replace or delete, if known
 	context       map[string][]string // condition keys that only the operation knows
 
-	// The version of the key whose access control list or tags the answer depends on.
+	// The version of the key whose access control list or tags the decision depends on.
 	readVersion, versionChanged bool
 	observedVersion             rows.VersionID // zero if there was none
-	forUser                     *accessRequest // the same question, as completed for the policies of the user
+	forUser                     *accessRequest // the same request, with the condition keys for the policies of the user
 }
 
-// find returns the version that a question is about.
+// find returns the version that an access request is about.
 func (q *accessRequest) find(ctx context.Context, ix *index, b *bucket) (found, error) {
 	f, err := ix.find(ctx, b, q.key, q.version)
 	var id rows.VersionID
@@ -110,7 +110,7 @@ func (q *accessRequest) find(ctx context.Context, ix *index, b *bucket) (found, 
 	return f, err
 }
 
-// appliesTo reports whether the answer is valid for f: it depends on no version, or on this one.
+// appliesTo reports whether the decision is valid for f: the decision depends on no version, or on f.
 func (q *accessRequest) appliesTo(f found) bool {
 	for ; q != nil; q = q.forUser {
 		if q.readVersion && (q.versionChanged || q.observedVersion != f.ID) {
@@ -131,7 +131,7 @@ func (az *authorizer) allowed(ctx context.Context, who *iam.Principal, b *bucket
 	return az.evaluateAccess(ctx, who, b, &q)
 }
 
-// evaluateAccess is like allowed, and also records in q which version the answer depends on.
+// evaluateAccess is like allowed, and also records in q which version the decision depends on.
 func (az *authorizer) evaluateAccess(ctx context.Context, who *iam.Principal, b *bucket, q *accessRequest) error {
 	r := iam.Request{Principal: *who, Action: q.action, ResourceAccount: b.Owner.AccountID, Named: b.settings.named}
 	if q.key == "" {
@@ -206,7 +206,7 @@ func (az *authorizer) completeContext(ctx context.Context, who *iam.Principal, b
 				return err
 			}
 		case user:
-			requested := *q // a copy, so that only questions of users escape to the heap
+			requested := *q // a copy, so that only the requests of IAM users escape to the heap
 			q.forUser = &requested
 			r.Existing = func() (map[string][]string, error) { return az.withTags(ctx, b, &requested) }
 		}

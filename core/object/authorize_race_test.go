@@ -37,9 +37,9 @@ func (m meanwhile) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, e
 	return v, err
 }
 
-// TestDecisionsAreAboutWhatIsRead replaces a public object by a private one after the request has read its row for the
+// TestAuthorizationCoversTheVersionThatIsReturned replaces a public object by a private one after the request has read its row for the
 // authorization. The request must not return the private object.
-func TestDecisionsAreAboutWhatIsRead(t *testing.T) {
+func TestAuthorizationCoversTheVersionThatIsReturned(t *testing.T) {
 	var then func()
 	w := newWorld(t, func(c *object.Config) { c.IAM, c.Store = lists{c.IAM.(*rules)}, meanwhile{c.Store, &then} })
 	owner := object.ObjectWriter

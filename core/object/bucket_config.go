@@ -47,7 +47,7 @@ const (
 	ConfigACL          BucketConfig = 4 // the bucket's access control list, encoded; see BucketACL
 	ConfigOwnership    BucketConfig = 5 // an Ownership that was set explicitly; see Ownership
 
-	// Writes of objects do not depend on the following ones. Background work, websites and responses use them.
+	// Object writes do not depend on the following kinds. Background work, websites and responses use them.
 
 	ConfigLifecycle    BucketConfig = 20 // Lifecycle, as JSON
 	ConfigPayment      BucketConfig = 21 // "BucketOwner" or "Requester"
@@ -132,7 +132,7 @@ func (st *bucketConfigs) parse(k BucketConfig, data []byte) error {
 			}
 		}
 		if st.policy, err = policy.ParseLeniently(data, policy.Resource, any); err == nil {
-			st.policy.AccountMeansUsers = named == nil // an earlier version has stored it
+			st.policy.AccountMeansUsers = named == nil // an earlier version of the program stored the policy
 			st.public, st.tags, st.denials = st.policy.Public(), st.policy.LooksAt(existingTag), st.policy.Denials()
 		}
 	case ConfigCORS:
@@ -186,8 +186,8 @@ func decodeConfig(row []byte) (rows.BucketID, []byte, error) {
 	return rows.BucketID(binary.BigEndian.Uint64(body)), body[8:], nil
 }
 
-// readConfigs reads all settings of a bucket. If it cannot decode one of them, it returns an error, because that one may
-// have denied the request.
+// readConfigs reads all settings of a bucket. It returns an error if a setting cannot be decoded, because that setting
+// might have denied the request.
 func readConfigs(view kv.View, name string, id rows.BucketID) (*bucketConfigs, error) {
 	prefix := rows.ConfigPrefix(name)
 	it := view.Scan(kv.ScanOptions{Lower: prefix, Upper: keys.PrefixEnd(prefix)})

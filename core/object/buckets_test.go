@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-func TestBucketNames(t *testing.T) {
+func TestBucketNamesAreValidated(t *testing.T) {
 	w := newWorld(t)
 	for _, c := range []struct {
 		name string
@@ -29,16 +29,16 @@ func TestBucketNames(t *testing.T) {
 	} {
 		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: c.name})
 		if c.good && err != nil {
-			t.Errorf("%q: %v", c.name, err)
+			t.Errorf("CreateBucket(%q) = %v, want success", c.name, err)
 		} else if !c.good {
 			wantErr(t, err, errs.Invalid, object.InvalidBucketName)
 		}
 	}
 }
 
-// TestNewBucketsAreBlocked checks that no bucket can be created with a public ACL if public access to new buckets is
+// TestPublicACLsOfNewBucketsAreBlocked checks that no bucket can be created with a public ACL if public access to new buckets is
 // blocked. This also applies to the second creation of a bucket.
-func TestNewBucketsAreBlocked(t *testing.T) {
+func TestPublicACLsOfNewBucketsAreBlocked(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.BlockPublic = true })
 	writer := object.ObjectWriter
 	in := object.CreateBucketInput{Name: "blocked", Ownership: &writer, ACL: object.ACLInput{Canned: "public-read"}}
@@ -71,7 +71,7 @@ func TestRecreateBucket(t *testing.T) {
 	again, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "again"})
 	testutil.Must(t, err)
 	if again.ID != first.ID {
-		t.Errorf("made anew: %+v", again)
+		t.Errorf("recreated bucket = %+v, want the same ID %v", again, first.ID)
 	}
 	acl, err := w.Configs.BucketACL(ctx, alice, "again")
 	testutil.Must(t, err)
@@ -85,12 +85,12 @@ func TestRecreateBucket(t *testing.T) {
 	wantErr(t, err, errs.Exists, object.BucketExists)
 }
 
-func TestBuckets(t *testing.T) {
+func TestCreateHeadAndDeleteBucket(t *testing.T) {
 	w := newWorld(t, outside)
 	b, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one", Region: "eu-west-1", Tags: []tagging.Tag{{Key: "k", Value: "v"}}})
 	testutil.Must(t, err)
 	if b.Owner.AccountID != alice.AccountID || b.Owner.CanonicalID != alice.CanonicalID || time.Since(b.Created) > time.Minute || b.ID == 0 {
-		t.Errorf("%+v", b)
+		t.Errorf("new bucket = %+v, want alice as owner, a recent creation time and an ID", b)
 	}
 	_, err = w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "one"})
 	wantErr(t, err, errs.Exists, object.BucketOwned)
@@ -98,7 +98,7 @@ func TestBuckets(t *testing.T) {
 	wantErr(t, err, errs.Exists, object.BucketExists)
 	h, err := w.Buckets.HeadBucket(ctx, alice, "one")
 	if err != nil || h.Region != "eu-west-1" || h.ID != b.ID {
-		t.Errorf("%+v %v", h, err)
+		t.Errorf("HeadBucket = %+v %v, want region eu-west-1 and ID %v", h, err, b.ID)
 	}
 	_, err = w.Buckets.HeadBucket(ctx, bob, "one")
 	wantErr(t, err, errs.Denied, "AccessDenied")
@@ -123,11 +123,11 @@ func TestBuckets(t *testing.T) {
 	b2, err := w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "one"})
 	testutil.Must(t, err)
 	if b2.ID == b.ID || b2.Versioning != object.VersioningOff || b2.Tags != nil {
-		t.Errorf("%+v", b2)
+		t.Errorf("recreated bucket = %+v, want a new ID, no versioning and no tags", b2)
 	}
 }
 
-func TestDeleteBucketGivesUploadsUp(t *testing.T) {
+func TestDeleteBucketAbortsUploads(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
 	for i := range 3 {
@@ -152,14 +152,14 @@ func TestDeleteBucketGivesUploadsUp(t *testing.T) {
 	w.bucket("bkt")
 	page, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
 	if err != nil || len(page.Uploads) != 0 {
-		t.Errorf("%+v %v", page, err)
+		t.Errorf("ListUploads = %+v %v, want no uploads", page, err)
 	}
 	if left := w.collect(0); left != 0 {
 		t.Errorf("%d blobs left", left)
 	}
 }
 
-func TestBucketLimit(t *testing.T) {
+func TestBucketLimitIsEnforced(t *testing.T) {
 	w := newWorld(t, outside, func(c *object.Config) { c.MaxBuckets = 2 })
 	for round := range 3 {
 		w.bucket("b-1")
@@ -232,11 +232,11 @@ func TestBucketTags(t *testing.T) {
 	testutil.Must(t, w.Buckets.PutBucketTagging(ctx, alice, "bkt", want))
 	got, err := w.Buckets.BucketTagging(ctx, alice, "bkt")
 	if err != nil || fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("%v %v", got, err)
+		t.Errorf("BucketTagging = %v %v, want %v", got, err, want)
 	}
 	page, err := w.Buckets.ListBuckets(ctx, alice, object.ListBucketsInput{})
 	if err != nil || len(page.Buckets[0].Tags) != 2 {
-		t.Errorf("%+v %v", page, err)
+		t.Errorf("ListBuckets = %+v %v, want 2 tags on the first bucket", page, err)
 	}
 	testutil.Must(t, w.Buckets.DeleteBucketTagging(ctx, alice, "bkt"))
 	_, err = w.Buckets.BucketTagging(ctx, alice, "bkt")
@@ -246,9 +246,9 @@ func TestBucketTags(t *testing.T) {
 	wantErr(t, err, errs.NotFound, object.NoSuchBucket)
 }
 
-// TestSecondNodeFollows checks that a second service on the same store sees changes by the first one, although it has a
+// TestSecondNodeSeesBucketChanges checks that a second service on the same store sees changes by the first one, although it has a
 // cache.
-func TestSecondNodeFollows(t *testing.T) {
+func TestSecondNodeSeesBucketChanges(t *testing.T) {
 	w := newWorld(t)
 	other, err := object.Open(ctx, w.cfg)
 	testutil.Must(t, err)
@@ -263,7 +263,7 @@ func TestSecondNodeFollows(t *testing.T) {
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	res, err := put(other)
 	if err != nil || res.VersionID == "" || res.VersionID == "null" {
-		t.Errorf("%+v %v", res, err)
+		t.Errorf("Put on the second node = %+v %v, want a version ID", res, err)
 	}
 	// A delete of a missing key commits nothing, but must know the current state nevertheless: here it creates a delete
 	// marker.
@@ -275,7 +275,7 @@ func TestSecondNodeFollows(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt2", object.VersioningEnabled))
 	if del, err := third.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt2", Key: "k"}); err != nil || !del.DeleteMarker {
-		t.Errorf("%+v %v", del, err)
+		t.Errorf("Delete on the third node = %+v %v, want a delete marker", del, err)
 	}
 	for _, v := range []string{"null", res.VersionID} {
 		_, err = other.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "k", VersionID: v})

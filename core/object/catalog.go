@@ -362,7 +362,7 @@ func (ct *catalog) changeBucketRecord(
 	})
 }
 
-// decisive are the settings that other settings are checked against.
+// decisive lists the settings that other settings are validated against.
 var decisive = [...]BucketConfig{ConfigPublicAccess, ConfigACL, ConfigOwnership}
 
 // revisions are the revisions of the rows that a change of settings is conditioned on; 0 means that there is no row.

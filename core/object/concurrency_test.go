@@ -30,7 +30,7 @@ func together(n int, f func(i int)) {
 	wg.Wait()
 }
 
-func TestOneCreatorWins(t *testing.T) {
+func TestOnlyOneConditionalCreateSucceeds(t *testing.T) {
 	w := newWorld(t, smallBlobs, jitter)
 	w.bucket("bkt")
 	for round := range 20 {
@@ -50,8 +50,8 @@ func TestOneCreatorWins(t *testing.T) {
 	}
 }
 
-// TestCompareAndSwap increments a counter with If-Match. No increment may be lost.
-func TestCompareAndSwap(t *testing.T) {
+// TestIfMatchLosesNoUpdate increments a counter with If-Match. No increment may be lost.
+func TestIfMatchLosesNoUpdate(t *testing.T) {
 	w := newWorld(t, smallBlobs, jitter)
 	w.bucket("bkt")
 	w.put("bkt", "n", []byte("0"))
@@ -77,9 +77,9 @@ func TestCompareAndSwap(t *testing.T) {
 	}
 }
 
-// TestWritersOfOneKey checks that concurrent writes without conditions all succeed, and that the data of the overwritten
+// TestConcurrentWritesOfOneKeySucceed checks that concurrent writes without conditions all succeed, and that the data of the overwritten
 // versions is collected.
-func TestWritersOfOneKey(t *testing.T) {
+func TestConcurrentWritesOfOneKeySucceed(t *testing.T) {
 	w := newWorld(t, smallBlobs, jitter)
 	w.bucket("bkt")
 	for _, v := range []object.Versioning{object.VersioningOff, object.VersioningEnabled, object.VersioningSuspended} {
@@ -115,8 +115,8 @@ func TestWritersOfOneKey(t *testing.T) {
 	}
 }
 
-// TestDeleteBucketOrPut checks that a concurrent put and DeleteBucket never both succeed.
-func TestDeleteBucketOrPut(t *testing.T) {
+// TestDeleteBucketAndPutNeverBothSucceed checks that a concurrent put and DeleteBucket never both succeed.
+func TestDeleteBucketAndPutNeverBothSucceed(t *testing.T) {
 	w := newWorld(t, smallBlobs, jitter)
 	for round := range 60 {
 		name := fmt.Sprintf("bkt-%d", round%3)
@@ -157,9 +157,9 @@ func TestDeleteBucketOrPut(t *testing.T) {
 	}
 }
 
-// TestCompleteOrUploadPart checks that an object has exactly the parts in the list of the completion, even if parts are
+// TestCompletionIgnoresConcurrentParts checks that an object has exactly the parts in the list of the completion, even if parts are
 // uploaded concurrently.
-func TestCompleteOrUploadPart(t *testing.T) {
+func TestCompletionIgnoresConcurrentParts(t *testing.T) {
 	w := newWorld(t, smallBlobs, jitter)
 	w.bucket("bkt")
 	for round := range 40 {
@@ -268,7 +268,7 @@ func TestReadersSeeWholeVersions(t *testing.T) {
 	wg.Wait()
 }
 
-func TestCreateBucketOnce(t *testing.T) {
+func TestConcurrentCreateBucketSucceedsOnce(t *testing.T) {
 	w := newWorld(t, outside, jitter)
 	for round := range 10 {
 		name := fmt.Sprint("bucket-", round)

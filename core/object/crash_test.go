@@ -19,10 +19,10 @@ import (
 
 var crashes = flag.Int("crashes", 8, "power cuts of the crash test")
 
-// TestPowerCuts repeatedly cuts the power while there are concurrent writers. Afterwards all acknowledged objects must
+// TestAcknowledgedWritesSurvivePowerCuts repeatedly cuts the power while there are concurrent writers. Afterwards all acknowledged objects must
 // exist with the right bytes. An unacknowledged object must exist completely or not at all. Listings must agree with reads,
 // and counters with both. After the collector has run, no unused blobs may remain.
-func TestPowerCuts(t *testing.T) {
+func TestAcknowledgedWritesSurvivePowerCuts(t *testing.T) {
 	for name, method := range map[string]object.EncryptionMethod{"plain": object.EncryptNone, "encrypted": object.EncryptS3} {
 		t.Run(name, func(t *testing.T) { powerCuts(t, method) })
 	}
@@ -257,9 +257,9 @@ func same(a, b *mversion) bool {
 	return a.etag == b.etag && bytes.Equal(a.data, b.data)
 }
 
-// TestBucketsThroughPowerCuts creates and deletes buckets while the power is cut. After each cut, a bucket must exist
+// TestBucketsAreAtomicAcrossPowerCuts creates and deletes buckets while the power is cut. After each cut, a bucket must exist
 // completely or not at all, and it must be possible to create or delete it again.
-func TestBucketsThroughPowerCuts(t *testing.T) {
+func TestBucketsAreAtomicAcrossPowerCuts(t *testing.T) {
 	fs := vfs.NewCrashableMem()
 	w := openWorld(t, fs, smallBlobs)
 	defer w.close()

@@ -84,7 +84,7 @@ func (s *UploadService) createUpload(ctx context.Context, who *iam.Principal, in
 		return nil, err
 	}
 	u.KeyExisted = tx.cur != nil && !tx.cur.Is(rows.FlagMarker)
-	if tx.cur != nil { // it may be from a member whose clock is ahead, and must not look like a later change
+	if tx.cur != nil { // the version may be from a node whose clock is ahead, and must not look like a later change
 		u.id = rows.NewVersionID(time.Now(), tx.cur.ID)
 	}
 	then := b.Encryption

@@ -35,9 +35,9 @@ func (f *full) MaybeError(op errorfs.Op) error {
 
 func (f *full) String() string { return "(full)" }
 
-// TestBlobDeviceFull checks that a write to a full device returns an error and leaves no data, while reads and deletes
+// TestFullDeviceRefusesOnlyWrites checks that a write to a full device returns an error and leaves no data, while reads and deletes
 // still work.
-func TestBlobDeviceFull(t *testing.T) {
+func TestFullDeviceRefusesOnlyWrites(t *testing.T) {
 	f := &full{path: "segments"}
 	w := openWorld(t, errorfs.Wrap(vfs.NewMem(), f), smallBlobs)
 	defer w.close()
@@ -61,8 +61,8 @@ func eachBlob(t *testing.T, w *world, f func(blobref.Ref)) {
 	testutil.Must(t, w.dev.Each(ctx, 0, 0, func(in blob.Info) error { f(in.Ref); return nil }))
 }
 
-// TestMissingBlob checks that an object with a missing blob is reported as damaged and never returned incompletely.
-func TestMissingBlob(t *testing.T) {
+// TestMissingBlobIsReportedAsDamage checks that an object with a missing blob is reported as damaged and never returned incompletely.
+func TestMissingBlobIsReportedAsDamage(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
 	w.put("bkt", "key", body(1, 3*blobSize))
@@ -73,10 +73,10 @@ func TestMissingBlob(t *testing.T) {
 	for _, key := range []string{"key", "gone"} {
 		_, _, err := w.get("bkt", key, "")
 		if errs.KindOf(err) != errs.Corrupt {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("Get(%s) = %v, want an error of kind Corrupt", key, err)
 		}
 		if _, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: key}); err != nil {
-			t.Errorf("%s: %v", key, err)
+			t.Errorf("Head(%s) = %v, want success", key, err)
 		}
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: key, Bucket: "bkt", Key: "copy"})
 		if errs.KindOf(err) != errs.Corrupt {
@@ -87,8 +87,8 @@ func TestMissingBlob(t *testing.T) {
 	}
 }
 
-// TestNewerSchema checks that a record with a newer schema is an error.
-func TestNewerSchema(t *testing.T) {
+// TestNewerSchemaIsRefused checks that a record with a newer schema is an error.
+func TestNewerSchemaIsRefused(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "key", []byte("x"))
@@ -160,7 +160,7 @@ func TestFailedUploadsLeaveNothing(t *testing.T) {
 	}
 	eachBlob(t, w, func(ref blobref.Ref) { t.Errorf("left behind: %v", ref) })
 	if s := w.Leases.Len(); s != 0 {
-		t.Errorf("%+v", s)
+		t.Errorf("%+v blob leases remain, want 0", s)
 	}
 }
 

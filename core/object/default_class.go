@@ -27,7 +27,8 @@ func (s *ConfigService) DefaultStorageClass(ctx context.Context, who iam.Princip
 	return storageclass.Name(b.class), nil
 }
 
-// PutDefaultStorageClass sets that class to STANDARD or INTELLIGENT_TIERING. Existing objects do not change.
+// PutDefaultStorageClass sets the default storage class to STANDARD or INTELLIGENT_TIERING. Existing objects do not
+// change.
 func (s *ConfigService) PutDefaultStorageClass(ctx context.Context, who iam.Principal, bucket, class string) error {
 	return failed("object.PutDefaultStorageClass", bucket, s.putDefaultStorageClass(ctx, &who, bucket, class))
 }

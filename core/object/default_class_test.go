@@ -61,7 +61,7 @@ func TestDefaultStorageClass(t *testing.T) {
 	}
 	for bucket, want := range map[string]string{"bkt": "INTELLIGENT_TIERING", "plain": "STANDARD"} {
 		if got, err := w.Configs.DefaultStorageClass(ctx, alice, bucket); err != nil || got != want {
-			t.Errorf("%s: %s %v", bucket, got, err)
+			t.Errorf("DefaultStorageClass(%s) = %s, %v, want %s", bucket, got, err, want)
 		}
 	}
 }

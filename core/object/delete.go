@@ -69,7 +69,7 @@ func (s *Service) delete(ctx context.Context, who *iam.Principal, in *DeleteInpu
 // deleteCurrent deletes the current version, or hides it behind a delete marker if the bucket is versioned.
 func (tx *keyTx) deleteCurrent(res *DeleteResult, cond WriteConditions) error {
 	if cond.IfMatch != "" && tx.cur != nil && tx.cur.Is(rows.FlagMarker) {
-		return noSuchKey(tx.key) // as Amazon answers: localstack/localstack#13894
+		return noSuchKey(tx.key) // as Amazon responds: localstack/localstack#13894
 	}
 	if err := cond.checkDelete(tx.key, tx.cur); err != nil {
 		return err

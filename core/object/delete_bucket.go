@@ -85,7 +85,7 @@ func (s *BucketService) writeDeleteIntent(ctx context.Context, name string, id r
 	if err := rows.Decode(v.Data, &in.Bucket); err != nil {
 		return v, err
 	}
-	if rows.BucketID(in.Bucket.ID) != id { // another node has deleted it and made a new one
+	if rows.BucketID(in.Bucket.ID) != id { // another node has deleted the bucket and created a new one
 		return v, operationAborted(name)
 	}
 	data := rows.Encode(&in)

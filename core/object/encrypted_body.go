@@ -128,7 +128,7 @@ func (b *encryptedBody) open() error {
 }
 
 func (b *encryptedBody) openPieces(pieces []blobref.Ref, from, length int64) error {
-	b.bodies.leases.AcquireRead(b.reader) // once more, because closing the blobBody releases them, too
+	b.bodies.leases.AcquireRead(b.reader) // acquire the lease once more, because closing the blobBody also releases it
 	b.cur = &blobBody{bodies: b.bodies, ctx: b.ctx, reader: b.reader, left: length, pieces: pieces, skip: from}
 	b.curLeft = length
 	return b.cur.advance()

@@ -191,9 +191,9 @@ func (d *draws) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// TestStoredBytesTellNothing checks that the files contain neither the bodies of encrypted objects nor any keys. It writes
+// TestFilesContainNoPlaintextOrKeys checks that the files contain neither the bodies of encrypted objects nor any keys. It writes
 // encrypted objects in all possible ways, and also checks after garbage collection and after a restart.
-func TestStoredBytesTellNothing(t *testing.T) {
+func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 	random := rand.Reader
 	drawn := &draws{Reader: random}
 	rand.Reader = drawn

@@ -40,8 +40,9 @@ func (tx *keyTx) emit(c eventCause, r *record) {
 	}
 }
 
-// outboxRow returns the outbox record for a change of r. Its version ID gives the order of the changes of a key. That of r
-// does not: a version is deleted after it was written, and a write may have begun before a delete that is committed earlier.
+// outboxRow returns the outbox record for a change of r. The version ID of the outbox record orders the changes of a
+// key. The version ID of r cannot: a version is deleted after it was written, and a write may have begun before a
+// delete that is committed earlier.
 func (tx *keyTx) outboxRow(c eventCause, r *record) *rows.Outbox {
 	order := tx.writer.outbox.NextID(r.ID)
 	row := &rows.Outbox{

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// subFS is a folder of another file system.
+// subFS is a directory of another file system.
 type subFS struct {
 	vfs.FS
 	dir string

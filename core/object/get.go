@@ -96,8 +96,8 @@ func (r *record) slice(d *compat.Dialect, in *GetInput, m *rows.Manifest, res *G
 	case in.PartNumber != 0:
 		return r.slicePart(d, in.PartNumber, m, res)
 	case in.Range.Kind == RangeSuffix && in.Range.Last > 0 && r.Size == 0:
-		// A suffix range of an empty object is the whole object: Amazon answers with status 200, and readers of file formats
-		// rely on that (apache/arrow-rs-object-store#846).
+		// A suffix range of an empty object is the whole object: Amazon responds with status 200, and readers of file
+		// formats rely on that (apache/arrow-rs-object-store#846).
 	case in.Range.Kind != RangeNone:
 		off, n, ok := in.Range.resolve(r.Size)
 		if !ok {
@@ -107,7 +107,7 @@ func (r *record) slice(d *compat.Dialect, in *GetInput, m *rows.Manifest, res *G
 		}
 		res.Offset, res.Length, res.Partial = off, n, true
 		if n != r.Size {
-			res.Checksums = nil // they are those of the whole object, and clients would compare them with the range
+			res.Checksums = nil // the checksums cover the whole object, and clients would compare them with the range
 		}
 	}
 	return nil

@@ -103,7 +103,7 @@ func (s *UploadService) readPart(ctx context.Context, who *iam.Principal, b *buc
 		}
 		res.Offset, res.Length, res.Partial = off, n, true
 		if n != p.Size {
-			res.Checksums = nil // they are those of the whole part
+			res.Checksums = nil // the checksums cover the whole part
 		}
 	}
 	var data *kms.DataKey

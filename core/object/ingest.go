@@ -288,7 +288,7 @@ func (bs *bodyStore) ingestUnknownSize(ctx context.Context, src *bodySource, pl 
 	defer func() { bs.pools.put(buf) }()
 	maxSize := src.sizeLimit()
 	for {
-		if len(buf) < copyLen && len(in.pieces) > 0 { // try again, a full one may be free now
+		if len(buf) < copyLen && len(in.pieces) > 0 { // try again, a large buffer may be free now
 			bs.pools.put(buf)
 			if buf = bs.pools.buffer(copyLen); len(buf) < copyLen && len(in.pieces) >= maxShort {
 				return errBusy
@@ -385,7 +385,7 @@ func (src *bodySource) verify(in *storedBody, h *checksum.MultiHasher, algs []ch
 	if src.md5 != nil && !bytes.Equal(src.md5, in.md5[:]) {
 		e := errs.New(errs.Invalid, BadDigest, "The Content-MD5 you specified did not match what we received.")
 		expected := hex.EncodeToString(src.md5)
-		if src.inline < 0 { // Amazon returns that of a part as the client sent it
+		if src.inline < 0 { // Amazon returns the checksum of a part as the client sent it
 			expected = base64.StdEncoding.EncodeToString(src.md5)
 		}
 		e.Detail = map[string]string{"ExpectedDigest": expected, "CalculatedDigest": base64.StdEncoding.EncodeToString(in.md5[:])}

@@ -24,10 +24,10 @@ func (h *halting) Read(p []byte) (int, error) {
 	return h.Reader.Read(p)
 }
 
-// TestManySlowBodies checks that many slow uploads can run at the same time, with and without a known size, and that each
+// TestSlowUploadsRunConcurrentlyUpToALimit checks that many slow uploads can run at the same time, with and without a known size, and that each
 // is stored correctly. If there are too many uploads, the next one gets the error SlowDown. It succeeds after others have
 // ended.
-func TestManySlowBodies(t *testing.T) {
+func TestSlowUploadsRunConcurrentlyUpToALimit(t *testing.T) {
 	const most, size = 150, 300_000
 	w := newWorld(t, func(c *object.Config) { c.MaxUploads = most })
 	w.bucket("bkt")
@@ -59,7 +59,8 @@ func TestManySlowBodies(t *testing.T) {
 	w.put("bkt", "more", body(1, size))
 }
 
-// Uploads hash each other's buffers. Neither that nor one that breaks off may change the ETag of another.
+// Concurrent uploads hash each other's buffers. Neither this sharing nor an aborted upload may change the ETag of
+// another upload.
 func TestETagsOfConcurrentUploads(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.BlobSize = 1200_001 })
 	w.bucket("bucket")

@@ -69,14 +69,14 @@ func (s *BucketService) rewrite(ctx context.Context, shard kv.Shard, row []byte,
 	var b kv.Batch
 	b.IfRevision(row, v.Revision)
 	b.Put(row, v.Data)
-	b.Delete(rows.IntentKey("")) // no such row exists, but a batch that deletes passes on a full disk
+	b.Delete(rows.IntentKey("")) // no such row exists, but a batch with a delete is accepted on a full disk
 	res, err := s.kv.Commit(ctx, shard, &b)
 	return res.Index, err
 }
 
-// resolveIntent completes or undoes an intent, unless somebody else has taken it over. Its author may be running on another
-// node, or have a commit under way whose outcome is unknown. So the rows on which the deciding commit of the author is
-// conditioned are rewritten first.
+// resolveIntent completes or undoes an intent, unless another request has taken it over. The request that wrote the
+// intent may still be running on another node, or have a commit in flight whose outcome is unknown. So resolveIntent
+// first rewrites the rows on which that request's deciding commit is conditioned.
 func (s *BucketService) resolveIntent(ctx context.Context, name string, v kv.Value) error {
 	var in rows.Intent
 	err := rows.Decode(v.Data, &in)
@@ -114,7 +114,7 @@ func (s *BucketService) resolveIntent(ctx context.Context, name string, v kv.Val
 	}
 }
 
-// checkIntent returns an error if somebody else has taken an intent over.
+// checkIntent returns an error if another request has taken over an intent.
 func (s *BucketService) checkIntent(ctx context.Context, name string, rev kv.Index) error {
 	v, err := s.kv.Get(ctx, kv.Control, rows.IntentKey(name))
 	if errors.Is(err, kv.ErrNotFound) || err == nil && v.Revision != rev {

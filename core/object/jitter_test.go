@@ -55,10 +55,10 @@ func (u unsureStore) Commit(ctx context.Context, s kv.Shard, b *kv.Batch) (kv.Re
 	return u.Store.Commit(ctx, s, b)
 }
 
-// TestUnknownOutcomes checks puts whose commits have an unknown outcome. A put may only return success if the object was
+// TestUnknownCommitOutcomeLosesNoData checks puts whose commits have an unknown outcome. A put may only return success if the object was
 // written. Otherwise it must return that the outcome is unknown. In no case may a blob be removed while a record refers to
 // it.
-func TestUnknownOutcomes(t *testing.T) {
+func TestUnknownCommitOutcomeLosesNoData(t *testing.T) {
 	w := newWorld(t, smallBlobs)
 	w.bucket("bkt")
 	cfg := w.cfg

@@ -75,7 +75,7 @@ func (w *world) versioned(name string) {
 	testutil.Must(w.t, w.Configs.SetVersioning(ctx, alice, name, object.VersioningEnabled))
 }
 
-func TestLifecycleFilters(t *testing.T) {
+func TestLifecycleExpiresOnlyMatchingObjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.bucket("bkt")
@@ -101,7 +101,7 @@ func TestLifecycleFilters(t *testing.T) {
 			bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{And: true, Prefix: ptr("c/"), Tags: []tagging.Tag{{Key: "k", Value: "v"}}}, Expiration: expire},
 		)
 		if r := w.pass(); r.Expired != 5 || r.Versions != 9 {
-			t.Errorf("%+v", r)
+			t.Errorf("lifecycle pass = %+v, want 5 of 9 versions expired", r)
 		}
 		wantList(t, w.versionsOf("bkt"), "b/edge latest", "c/other latest", "c/plain latest", "keep latest")
 		if r := w.pass(); r.Expired != 0 {
@@ -110,7 +110,7 @@ func TestLifecycleFilters(t *testing.T) {
 	})
 }
 
-func TestLifecycleVersions(t *testing.T) {
+func TestLifecycleExpiresNoncurrentVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lifecycleWorld(t)
 		w.versioned("bkt")
@@ -122,13 +122,13 @@ func TestLifecycleVersions(t *testing.T) {
 		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Days: ptr(1)},
 			Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1, Keep: ptr(2)}})
 		if r := w.pass(); r.Noncurrent != 2 || r.Expired != 2 {
-			t.Errorf("%+v", r)
+			t.Errorf("lifecycle pass = %+v, want Noncurrent 2 and Expired 2", r)
 		}
 		wantList(t, w.versionsOf("bkt"), "big marker latest", "big", "big", "big", "k marker latest", "k", "k", "k")
 		w.putRules("bkt", bucketconfig.LifecycleRule{Expiration: &bucketconfig.Expiration{Markers: ptr(true)},
 			Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
 		if r := w.pass(); r.Noncurrent != 6 || r.Expired != 2 {
-			t.Errorf("%+v", r)
+			t.Errorf("lifecycle pass = %+v, want Noncurrent 6 and Expired 2", r)
 		}
 		wantList(t, w.versionsOf("bkt"))
 		if left := w.collect(time.Hour); left != 0 {
@@ -137,12 +137,12 @@ func TestLifecycleVersions(t *testing.T) {
 		u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 		testutil.Must(t, err)
 		if u != (object.Usage{}) {
-			t.Errorf("%+v", u)
+			t.Errorf("usage = %+v, want zero", u)
 		}
 	})
 }
 
-func TestLifecycleSuspended(t *testing.T) {
+func TestLifecycleWithSuspendedVersioning(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lifecycleWorld(t)
 		w.bucket("bkt")
@@ -157,7 +157,7 @@ func TestLifecycleSuspended(t *testing.T) {
 	})
 }
 
-func TestLifecycleLock(t *testing.T) {
+func TestLifecycleKeepsLockedVersions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lifecycleWorld(t)
 		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
@@ -174,13 +174,13 @@ func TestLifecycleLock(t *testing.T) {
 		}
 		w.putRules("bkt", bucketconfig.LifecycleRule{Noncurrent: &bucketconfig.NoncurrentExpiration{Days: 1}})
 		if r := w.pass(); r.Noncurrent != 1 || r.Kept != 3 {
-			t.Errorf("%+v", r)
+			t.Errorf("lifecycle pass = %+v, want Noncurrent 1 and Kept 3", r)
 		}
 		wantList(t, w.versionsOf("bkt"), "0 latest", "0", "1 latest", "1", "2 latest", "2", "3 latest")
 	})
 }
 
-func TestLifecycleUploads(t *testing.T) {
+func TestLifecycleAbortsIncompleteUploads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := lifecycleWorld(t)
 		w.bucket("bkt")
@@ -193,12 +193,12 @@ func TestLifecycleUploads(t *testing.T) {
 		}
 		w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Prefix: ptr("a/")}, AbortDays: ptr(1)})
 		if r := w.pass(); r.Aborted != 2 {
-			t.Errorf("%+v", r)
+			t.Errorf("lifecycle pass = %+v, want 2 aborted uploads", r)
 		}
 		page, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
 		testutil.Must(t, err)
 		if len(page.Uploads) != 1 || page.Uploads[0].Key != "b/1" {
-			t.Errorf("%+v", page.Uploads)
+			t.Errorf("remaining uploads = %+v, want only b/1", page.Uploads)
 		}
 		if left := w.collect(time.Hour); left != 1 {
 			t.Errorf("%d blobs left", left)
@@ -219,7 +219,7 @@ func TestLifecycleTransitions(t *testing.T) {
 		w.putRules("bkt", bucketconfig.LifecycleRule{Transitions: to("GLACIER_IR"),
 			NoncurrentTransitions: []bucketconfig.NoncurrentTransition{{Days: 0, Class: "DEEP_ARCHIVE"}}})
 		if r := w.pass(); r.Transitioned != 2 {
-			t.Errorf("%+v", r)
+			t.Errorf("lifecycle pass = %+v, want 2 transitions", r)
 		}
 		classes := func() (out []string) {
 			page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 10})
@@ -233,7 +233,7 @@ func TestLifecycleTransitions(t *testing.T) {
 		// If a rule filters by size, the default minimum size does not apply. Objects never move to a warmer class.
 		w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{GreaterThan: ptr(int64(1))}, Transitions: to("INTELLIGENT_TIERING")})
 		if r := w.pass(); r.Transitioned != 1 {
-			t.Errorf("%+v", r)
+			t.Errorf("lifecycle pass = %+v, want 1 transition", r)
 		}
 		wantList(t, classes(), "large GLACIER_IR", "large DEEP_ARCHIVE", "small INTELLIGENT_TIERING")
 		w.wantBody("bkt", "large", "", make([]byte, 200<<10))
@@ -243,9 +243,9 @@ func TestLifecycleTransitions(t *testing.T) {
 	})
 }
 
-// TestLifecycleRaces checks that a pass does not delete an object that was overwritten or changed after the pass had read
+// TestLifecycleKeepsObjectsChangedDuringAPass checks that a pass does not delete an object that was overwritten or changed after the pass had read
 // it.
-func TestLifecycleRaces(t *testing.T) {
+func TestLifecycleKeepsObjectsChangedDuringAPass(t *testing.T) {
 	w := lifecycleWorld(t)
 	w.bucket("bkt")
 	w.putRules("bkt", bucketconfig.LifecycleRule{Filter: &bucketconfig.Filter{Tags: []tagging.Tag{{Key: "old", Value: "y"}}},
@@ -260,7 +260,7 @@ func TestLifecycleRaces(t *testing.T) {
 				time.Sleep(testDay)
 				w.put("bkt", key, []byte{1}) // without the tag
 				if _, _, err := w.get("bkt", key, ""); err != nil {
-					t.Errorf("%s: %v", key, err)
+					t.Errorf("Get(%s) = %v, want the untagged object to survive", key, err)
 				}
 			}
 		})
@@ -286,8 +286,8 @@ func TestLifecycleRaces(t *testing.T) {
 	}
 }
 
-// TestLifecycleManyAndRestart checks that a restart during a pass loses nothing and has no visible effect.
-func TestLifecycleManyAndRestart(t *testing.T) {
+// TestLifecyclePassSurvivesRestart checks that a restart during a pass loses nothing and has no visible effect.
+func TestLifecyclePassSurvivesRestart(t *testing.T) {
 	w := lifecycleWorld(t)
 	w.versioned("bkt")
 	const keys = 700
@@ -318,7 +318,7 @@ func TestLifecycleManyAndRestart(t *testing.T) {
 		t.Errorf("%d versions of the key with many", len(page.Entries))
 	}
 	if page, err = w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", Prefix: "k00001", MaxKeys: 1000}); err != nil || len(page.Entries) != 2 {
-		t.Errorf("%+v %v", page, err)
+		t.Errorf("ListVersions = %+v %v, want 2 entries", page, err)
 	}
 	testutil.Must(t, w.Configs.DeleteBucketConfig(ctx, alice, "bkt", object.ConfigLifecycle))
 	if r := w.pass(); r.Buckets != 0 {
@@ -326,7 +326,7 @@ func TestLifecycleManyAndRestart(t *testing.T) {
 	}
 }
 
-func TestLifecycleRefusals(t *testing.T) {
+func TestInvalidLifecycleRequestsAreRefused(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	wantErr(t, w.Configs.PutLifecycle(ctx, alice, "bkt", &bucketconfig.Lifecycle{}), errs.Invalid, bucketconfig.MalformedDocument)
@@ -354,22 +354,22 @@ func TestArchivedObjectIsReadableOnlyAfterRestore(t *testing.T) {
 		wantErr(t, err, errs.Denied, "AccessDenied")
 		res, err := w.RestoreObject(ctx, alice, in)
 		if err != nil || res.Already {
-			t.Fatalf("%+v %v", res, err)
+			t.Fatalf("first RestoreObject = %+v %v, want a new restore", res, err)
 		}
 		_, err = w.RestoreObject(ctx, alice, in)
 		wantErr(t, err, errs.Conflict, object.RestoreInProgress)
 		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: in.Key}); err != nil || h.Restore == nil || !h.Restore.Ongoing {
-			t.Errorf("%+v %v", h, err)
+			t.Errorf("Head = %+v %v, want an ongoing restore", h, err)
 		}
 		_, _, err = w.get("bkt", in.Key, "")
 		wantErr(t, err, errs.Conflict, object.InvalidObjectState)
 		time.Sleep(2100 * time.Millisecond)
 		h := w.wantBody("bkt", in.Key, "", []byte("x"))
 		if h.Restore == nil || h.Restore.Until.Before(time.Now().Add(48*time.Hour)) || h.Restore.Until != h.Restore.Until.Truncate(24*time.Hour) {
-			t.Errorf("%+v", h.Restore)
+			t.Errorf("restore state = %+v, want expiry at a midnight at least 48 hours from now", h.Restore)
 		}
 		if res, err := w.RestoreObject(ctx, alice, in); err != nil || !res.Already {
-			t.Errorf("%+v %v", res, err)
+			t.Errorf("repeated RestoreObject = %+v %v, want Already", res, err)
 		}
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: in.Key, Bucket: "bkt", Key: "copy"})
 		testutil.Must(t, err)

@@ -8,11 +8,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// leastCachedPrefixes is the number of common prefixes from which a page is worth keeping.
+// leastCachedPrefixes is the minimum number of common prefixes that makes a page worth caching.
 const leastCachedPrefixes = 32
 
-// prefixPages keeps the last pages that had only common prefixes. Each of those takes a seek in the store, and file browsers and
-// query engines list the same folders again and again. A page is valid until the next commit in the shard of its bucket.
+// prefixPages caches the most recent pages that had only common prefixes. Each common prefix costs a seek in the store,
+// and file browsers and query engines list the same directories repeatedly. A page is valid until the next commit in
+// the shard of its bucket.
 type prefixPages struct {
 	slots [8]atomic.Pointer[prefixPage]
 	next  atomic.Uint32

@@ -9,7 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// A listing of many folders that is repeated shows each change at once, and is not taken for another one.
+// A repeated listing of many common prefixes must show each change immediately, and must not be served from the cached
+// page of a different listing.
 func TestRepeatedListingOfPrefixesIsCurrent(t *testing.T) {
 	w := newWorld(t)
 	put := func(bucket, key string) {
@@ -29,7 +30,7 @@ func TestRepeatedListingOfPrefixesIsCurrent(t *testing.T) {
 			page, err := w.List(ctx, alice, &in)
 			testutil.Must(t, err)
 			if got := page.CommonPrefixes; len(got) != count || got[0] != first || page.Truncated != (count == in.MaxKeys) || page.Next != got[count-1] {
-				t.Fatalf("%+v: %+v", in, page)
+				t.Fatalf("List(%+v) = %+v, want %d prefixes starting with %q, with matching Truncated and Next", in, page, count, first)
 			}
 			page.Release()
 		}

@@ -8,9 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 )
 
-// TestPagesShareNothing checks that pages that are released and pages that are kept do not share memory, if they are made
+// TestListPagesShareNoMemory checks that pages that are released and pages that are kept do not share memory, if they are made
 // at the same time. Every page must have its own entries, and a kept page must still have them at the end.
-func TestPagesShareNothing(t *testing.T) {
+func TestListPagesShareNoMemory(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	const keys = 300
@@ -54,9 +54,9 @@ func TestPagesShareNothing(t *testing.T) {
 	all.Wait()
 }
 
-// TestAllocations limits the number of allocations in requests. It must not depend on the number of entries of a page. A
+// TestAllocationsAreBounded limits the number of allocations in requests. It must not depend on the number of entries of a page. A
 // page normally needs 40 allocations, and several hundred with the race detector, which makes sync.Pool drop items.
-func TestAllocations(t *testing.T) {
+func TestAllocationsAreBounded(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	for i := range 1000 {

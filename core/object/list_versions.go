@@ -117,7 +117,7 @@ type versionLister struct {
 	marker rows.VersionID // parsed in.VersionIDMarker; zero if that is empty or "null"
 
 	current, older kv.Iterator
-	placed, done   bool   // state of older: it is positioned; it has no more rows
+	placed, done   bool   // state of the iterator older: whether it is positioned, and whether it is exhausted
 	row            []byte // scratch: the prefix of the rows of a key's noncurrent versions
 	skip           skipper
 	scanned        int

@@ -60,7 +60,7 @@ func TestLockCannotBeCircumvented(t *testing.T) {
 			err := w.deleteVersion("key", v, true)
 			w.rules.set()
 			if errs.KindOf(err) != errs.Denied {
-				t.Errorf("%v", err)
+				t.Errorf("got %v, want an error of kind Denied", err)
 			}
 		},
 		"delete with bypass": func(t *testing.T, w *world, v string, l object.ObjectLock) {
@@ -182,7 +182,7 @@ func TestRetentionEnds(t *testing.T) {
 		wantErr(t, w.deleteVersion("key", v, true), errs.Denied, object.AccessDenied)
 		time.Sleep(2100 * time.Millisecond)
 		if r, err := w.Retention(ctx, alice, "lck", "key", v); err != nil || r.Mode != object.LockCompliance {
-			t.Errorf("%+v %v", r, err)
+			t.Errorf("Retention after its end = %+v %v, want mode COMPLIANCE", r, err)
 		}
 		testutil.Must(t, w.deleteVersion("key", v, false))
 	})
@@ -191,7 +191,7 @@ func TestRetentionEnds(t *testing.T) {
 func TestDefaultRetention(t *testing.T) {
 	w := lockWorld(t)
 	if c, err := w.Configs.LockConfig(ctx, alice, "lck"); err != nil || c != (object.LockConfig{Enabled: true}) {
-		t.Errorf("%+v %v", c, err)
+		t.Errorf("LockConfig = %+v %v, want enabled without a default retention", c, err)
 	}
 	for _, c := range []object.LockConfig{
 		{Enabled: true, Mode: object.LockGovernance}, {Enabled: true, Mode: object.LockGovernance, Days: -1},
@@ -206,7 +206,7 @@ func TestDefaultRetention(t *testing.T) {
 	days := object.LockConfig{Enabled: true, Mode: object.LockCompliance, Days: 2}
 	testutil.Must(t, w.Configs.PutLockConfig(ctx, alice, "lck", days))
 	if c, err := w.Configs.LockConfig(ctx, alice, "lck"); err != nil || c != days {
-		t.Errorf("%+v %v", c, err)
+		t.Errorf("LockConfig = %+v %v, want %+v", c, err, days)
 	}
 	near := func(key string, want time.Duration) {
 		t.Helper()
@@ -303,7 +303,7 @@ func TestLockPermissionsAndRestart(t *testing.T) {
 	defer w.close()
 	testutil.Must(t, w.PutLegalHold(ctx, alice, "lck", "key", v, object.HoldOff))
 	if h, err := w.LegalHold(ctx, alice, "lck", "key", v); err != nil || h != object.HoldOff {
-		t.Errorf("%v %v", h, err)
+		t.Errorf("LegalHold = %v %v, want OFF", h, err)
 	}
 	wantErr(t, w.deleteVersion("key", v, true), errs.Denied, object.AccessDenied)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/kvtest"
 )
 
-// Wherever a listing loses its view, it fails as unavailable.
-func TestListingsThatLoseTheirView(t *testing.T) {
+// A listing must fail with an error of kind Unavailable at whatever point its view of the store is lost.
+func TestListingFailsAsUnavailableWhenItsViewIsLost(t *testing.T) {
 	store := new(kvtest.Lossy)
 	w := newWorld(t, func(c *object.Config) { store.Store, c.Store = c.Store, store })
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt"})

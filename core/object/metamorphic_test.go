@@ -150,7 +150,7 @@ func (p *program) agree(err error, k errs.Kind, r errs.Reason) bool {
 	p.t.Helper()
 	if r == "" && k == 0 {
 		if err != nil {
-			p.t.Errorf("%s: %v", p.last, err)
+			p.t.Errorf("%s: got %v, want success", p.last, err)
 		}
 		return err == nil
 	}
@@ -252,7 +252,7 @@ func (p *program) get() {
 	case v.marker:
 		wantErr(p.t, err, errs.Invalid, object.MethodNotAllowed)
 	case err != nil:
-		p.t.Errorf("%s: %v", p.last, err)
+		p.t.Errorf("%s: got %v, want success", p.last, err)
 	default:
 		p.checkObject(key, v, got, res)
 		p.getRange(key, version, v)
@@ -326,7 +326,7 @@ func (p *program) delete() {
 			p.m.remove(key, v)
 		}
 		if *res != (object.DeleteResult{}) {
-			p.t.Errorf("%s: %+v", p.last, res)
+			p.t.Errorf("%s: got %+v, want an empty result", p.last, res)
 		}
 	default:
 		mk := &mversion{marker: true, id: res.VersionID}
@@ -564,7 +564,7 @@ func (p *program) multipart() {
 func (p *program) setPart(u *mupload, n int, data []byte, res *object.PutResult) {
 	u.parts[n] = &mversion{data: data, etag: etagOf(data), blobs: piecesOf(len(data), p.sealed())}
 	if res.ETag != etagOf(data) || res.Size != int64(len(data)) {
-		p.t.Errorf("%s: %+v", p.last, res)
+		p.t.Errorf("%s: got %+v, want the ETag and size of the uploaded part", p.last, res)
 	}
 }
 

@@ -29,8 +29,8 @@ func (w *world) part(key, id string, n int, data []byte, sums ...object.Checksum
 		Body: bytes.NewReader(data), Size: int64(len(data)), Checksums: sums})
 }
 
-// TestMultipartAsAtAmazon uses the part size of S3: at least 5 MiB for all parts except the last one.
-func TestMultipartAsAtAmazon(t *testing.T) {
+// TestMultipartUploadWithAmazonPartSizes uses the part size of S3: at least 5 MiB for all parts except the last one.
+func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	id := w.begin("key", func(in *object.CreateUploadInput) {
@@ -47,7 +47,7 @@ func TestMultipartAsAtAmazon(t *testing.T) {
 		res, err := w.part("key", id, p.n, data)
 		testutil.Must(t, err)
 		if res.ETag != etagOf(data) || len(res.Checksums) != 0 {
-			t.Errorf("%+v", res)
+			t.Errorf("UploadPart = %+v, want the MD5 as ETag and no checksums", res)
 		}
 		whole = append(whole, data...)
 		h.Write(mustHex(res.ETag))
@@ -111,7 +111,7 @@ func TestMultipartAsAtAmazon(t *testing.T) {
 	}
 	got := w.wantBody("bkt", "key", "", whole)
 	if got.PartsCount != 3 || !got.Multipart || got.Headers.ContentType != "text/x" || len(got.Metadata) != 1 || len(got.Tags) != 2 || got.StorageClass != "STANDARD_IA" {
-		t.Errorf("%+v", got.Info)
+		t.Errorf("completed object = %+v, want 3 parts and the headers, metadata, tags and storage class of the upload", got.Info)
 	}
 	again, err := complete(func(*object.CompleteInput) {})
 	if err != nil || again.ETag != res.ETag || !again.LastModified.Equal(res.LastModified) {
@@ -137,19 +137,19 @@ func TestMultipartAsAtAmazon(t *testing.T) {
 
 	at, err := w.Attributes(ctx, alice, "bkt", "key", "", 2, 0, nil)
 	if err != nil || len(at.Parts) != 2 || !at.Truncated || at.NextPart != 5 || at.PartsCount != 3 || at.Parts[1].Size != object.MinPartSize+1 {
-		t.Errorf("%+v %v", at, err)
+		t.Errorf("first page of Attributes = %+v %v, want 2 of 3 parts, truncated at part 5", at, err)
 	}
 	at, err = w.Attributes(ctx, alice, "bkt", "key", "", 2, at.NextPart, nil)
 	if err != nil || len(at.Parts) != 1 || at.Truncated || at.Parts[0].Number != 10000 {
-		t.Errorf("%+v %v", at, err)
+		t.Errorf("second page of Attributes = %+v %v, want only part 10000", at, err)
 	}
 	// The copy has only one part, so its ETag is an MD5.
 	cp, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", Bucket: "bkt", Key: "copy"})
 	if err != nil || cp.ETag != etagOf(whole) {
-		t.Errorf("%+v %v", cp, err)
+		t.Errorf("Copy = %+v %v, want the MD5 of the whole object as ETag", cp, err)
 	}
 	if c, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "copy"}); err != nil || c.StorageClass != "STANDARD" || c.Multipart || len(c.Tags) != 2 {
-		t.Errorf("%+v %v", c, err)
+		t.Errorf("Head of the copy = %+v %v, want a single-part STANDARD object with 2 tags", c, err)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestUploadChecksums(t *testing.T) {
 			testutil.Must(t, err)
 			want, _ := a.MultipartType(typ)
 			if u.ChecksumAlgorithm != a || u.ChecksumType != want {
-				t.Errorf("%v %v: %+v", a, typ, u)
+				t.Errorf("upload with algorithm %v and type %v = %+v, want that algorithm and type %v", a, typ, u, want)
 			}
 			one, two := body(1, 5000), body(2, 70)
 			var parts []checksum.Part
@@ -200,7 +200,7 @@ func TestUploadChecksums(t *testing.T) {
 			wantErr(t, err, errs.Invalid, object.InvalidRequest)
 			page, err := w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: "k", UploadID: u.UploadID, Max: 10})
 			if err != nil || len(page.Parts) != 2 || len(page.Parts[0].Checksums) != 1 || page.ChecksumAlgorithm != a {
-				t.Errorf("%+v %v", page, err)
+				t.Errorf("ListParts = %+v %v, want 2 parts with checksums of algorithm %v", page, err, a)
 			}
 			res, err := w.Uploads.CompleteUpload(ctx, alice, complete)
 			testutil.Must(t, err)
@@ -243,19 +243,19 @@ func TestUploadParts(t *testing.T) {
 	in := &object.ListPartsInput{Bucket: "bkt", Key: "key", UploadID: id, Max: 3}
 	page, err := w.Uploads.ListParts(ctx, alice, in)
 	if err != nil || len(page.Parts) != 3 || !page.Truncated || page.Next != 5 || page.Parts[1].Size != 10 || page.Parts[0].Checksums != nil {
-		t.Errorf("%+v %v", page, err)
+		t.Errorf("first page of ListParts = %+v %v, want 3 parts without checksums, truncated at part 5", page, err)
 	}
 	in.After = page.Next
 	page, err = w.Uploads.ListParts(ctx, alice, in)
 	if err != nil || len(page.Parts) != 1 || page.Truncated || page.Parts[0].Number != 7 {
-		t.Errorf("%+v %v", page, err)
+		t.Errorf("second page of ListParts = %+v %v, want only part 7", page, err)
 	}
 	if page.Initiator.AccountID != alice.AccountID || page.Owner.CanonicalID != alice.CanonicalID || page.StorageClass != "STANDARD" {
-		t.Errorf("%+v", page.Upload)
+		t.Errorf("listed upload = %+v, want alice as initiator and owner, and class STANDARD", page.Upload)
 	}
 	in.After, in.Max = 0, 0
 	if page, err = w.Uploads.ListParts(ctx, alice, in); err != nil || len(page.Parts) != 0 || page.Truncated {
-		t.Errorf("%+v %v", page, err)
+		t.Errorf("ListParts with Max 0 = %+v %v, want an empty page that is not truncated", page, err)
 	}
 	testutil.Must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id))
 	wantErr(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id), errs.NotFound, object.NoSuchUpload)
@@ -263,7 +263,7 @@ func TestUploadParts(t *testing.T) {
 		t.Errorf("%d blobs left", left)
 	}
 	if u, _ := w.Quotas.UsageOf(ctx, alice, "bkt"); u != (object.Usage{}) {
-		t.Errorf("%+v", u)
+		t.Errorf("usage = %+v, want zero", u)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestUploadPartCopy(t *testing.T) {
 	res, err := w.Uploads.UploadPartCopy(ctx, alice, ci)
 	testutil.Must(t, err)
 	if res.ETag != etagOf(src[1000:]) || res.Size != 4000 {
-		t.Errorf("%+v", res)
+		t.Errorf("copied part = %+v, want the ETag and the 4000 bytes of the source range", res)
 	}
 	_, err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "bkt", Key: "key", UploadID: id,
 		Parts: []object.CompletePart{{Number: 1, ETag: res.ETag}}})
@@ -314,7 +314,7 @@ func TestUploadPartCopy(t *testing.T) {
 	// An object with a single part: the part has the checksum of the whole object.
 	_, got, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: 1})
 	if err != nil || len(got.Checksums) != 1 || got.Checksums[0].Value != sumOf(checksum.CRC64NVME, string(src[1000:])) {
-		t.Errorf("%+v %v", got, err)
+		t.Errorf("Get of part 1 = %+v %v, want the CRC64NVME of the source range", got, err)
 	}
 }
 

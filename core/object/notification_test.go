@@ -110,7 +110,7 @@ func target(id string, events ...string) bucketconfig.NotificationTarget {
 	return bucketconfig.NotificationTarget{ID: id, Kind: bucketconfig.NotifyQueue, ARN: hookARN, Events: events}
 }
 
-func TestNotifications(t *testing.T) {
+func TestEventsAreSentToMatchingTargets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := notifyWorld(t)
 		_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", ObjectLock: true})
@@ -183,14 +183,14 @@ func TestNotifications(t *testing.T) {
 		w.put("bkt", "silent.k", nil)
 		time.Sleep(50 * time.Millisecond)
 		if got := p.wait(t, 14); len(got) != 14 {
-			t.Errorf("%q", got[14:])
+			t.Errorf("got the extra events %q, want none", got[14:])
 		}
 	})
 }
 
-// TestNotificationsSurvive checks that no messages are lost if a receiver is down or the server restarts, and that a queue
+// TestNotificationsSurviveOutagesAndRestarts checks that no messages are lost if a receiver is down or the server restarts, and that a queue
 // does not wait for another one.
-func TestNotificationsSurvive(t *testing.T) {
+func TestNotificationsSurviveOutagesAndRestarts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, p := notifyWorld(t)
 		w.bucket("bkt")
@@ -217,7 +217,7 @@ func TestNotificationsSurvive(t *testing.T) {
 		testutil.Must(t, err)
 		got = p.wait(t, 200)
 		if got[100] != "q LifecycleExpiration:Delete k000" {
-			t.Errorf("%q", got[100])
+			t.Errorf("event 100 = %q, want the lifecycle expiration of k000", got[100])
 		}
 		// Messages that have not been delivered are deleted with their bucket.
 		p.setDown(true)
@@ -229,12 +229,12 @@ func TestNotificationsSurvive(t *testing.T) {
 		p.setDown(false)
 		time.Sleep(1500 * time.Millisecond)
 		if got := p.wait(t, 200); len(got) != 200 {
-			t.Errorf("%q", got[200:])
+			t.Errorf("got the extra events %q, want none", got[200:])
 		}
 	})
 }
 
-func TestNotificationRefusals(t *testing.T) {
+func TestInvalidNotificationConfigurationsAreRefused(t *testing.T) {
 	w, p := notifyWorld(t)
 	w.bucket("bkt")
 	put := func(ts ...bucketconfig.NotificationTarget) error {
@@ -250,6 +250,6 @@ func TestNotificationRefusals(t *testing.T) {
 	testutil.Must(t, w.Configs.PutNotifications(ctx, alice, "bkt", &bucketconfig.Notifications{Targets: []bucketconfig.NotificationTarget{a}}, true))
 	n, err := w.Configs.Notifications(ctx, alice, "bkt")
 	if err != nil || len(n.Targets) != 1 || n.Targets[0].ID != "a" {
-		t.Errorf("%+v %v", n, err)
+		t.Errorf("Notifications = %+v %v, want only target a", n, err)
 	}
 }

@@ -56,9 +56,9 @@ func (s *ConfigService) Ownership(ctx context.Context, who iam.Principal, bucket
 	return b.settings.ownership, nil
 }
 
-// PutOwnership changes the Object Ownership setting of a bucket. OwnershipUnset deletes it. Access control lists can be
-// disabled only if that of the bucket grants nothing to anyone but the owner. Those of objects are kept, and apply again
-// when they are enabled.
+// PutOwnership changes the Object Ownership setting of a bucket. OwnershipUnset deletes the setting. ACLs can be
+// disabled only if the bucket's ACL grants nothing to anyone but the owner. The ACLs of objects are kept, and apply
+// again when ACLs are enabled again.
 func (s *ConfigService) PutOwnership(ctx context.Context, who iam.Principal, bucket string, o Ownership) error {
 	b, err := s.access.authorizeBucket(ctx, &who, actPutOwnership, bucket, "")
 	if err == nil {
@@ -193,8 +193,8 @@ func (b *bucket) isNoopACL(in *ACLInput) bool {
 	case in.Given:
 		return sameAsOwner(in, b.Owner)
 	case in.Canned == "private":
-		// Amazon refuses "private". But clients from before 2023 send it with every request, and create buckets without an
-		// ownership setting. So it is accepted unless BucketOwnerEnforced was set explicitly.
+		// Amazon refuses "private". But clients from before 2023 send it with every request, and create buckets without
+		// an ownership setting. So "private" is accepted unless BucketOwnerEnforced was set explicitly.
 		return b.settings.docs[ConfigOwnership] == nil
 	}
 	return in.Canned == "" || in.Canned == cannedBucketOwnerFull

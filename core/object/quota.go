@@ -113,7 +113,7 @@ func (s *QuotaService) counter(ctx context.Context, b *bucket, which byte) (int6
 // QuotaUsage is a quota and its usage.
 type QuotaUsage struct {
 	Quota
-	Bucket  string // either the bucket or
+	Bucket  string // set for the quota of a bucket; otherwise the account is set
 	Account string
 	Used    Quota
 }

@@ -73,8 +73,8 @@ func TestBucketQuota(t *testing.T) {
 	reason(t, w.Quotas.SetBucketQuota(ctx, "none", object.Quota{Bytes: 1}), object.NoSuchBucket)
 }
 
-// TestQuotasHoldAgainstWritersAtTheSameTime checks that concurrent writes cannot exceed a quota.
-func TestQuotasHoldAgainstWritersAtTheSameTime(t *testing.T) {
+// TestConcurrentWritesCannotExceedQuotas checks that concurrent writes cannot exceed a quota.
+func TestConcurrentWritesCannotExceedQuotas(t *testing.T) {
 	for _, of := range []string{"bucket", "account"} {
 		t.Run(of, func(t *testing.T) {
 			w := newWorld(t)
@@ -148,9 +148,9 @@ func TestAccountQuota(t *testing.T) {
 	}
 }
 
-// TestNamedConfigurationIsNoQuota checks that configurations of buckets are not read as quotas of accounts. Both are in the
+// TestNamedConfigurationIsNotReadAsQuota checks that configurations of buckets are not read as quotas of accounts. Both are in the
 // same shard.
-func TestNamedConfigurationIsNoQuota(t *testing.T) {
+func TestNamedConfigurationIsNotReadAsQuota(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.bucket("111122223333") // name with the form of an account ID
@@ -164,11 +164,11 @@ func TestNamedConfigurationIsNoQuota(t *testing.T) {
 	all, err := w.Quotas.List(ctx)
 	testutil.Must(t, err)
 	if len(all) != 1 || all[0].Account != "111122223333" || all[0].Objects != 7 {
-		t.Errorf("%+v", all)
+		t.Errorf("account quotas = %+v, want only 7 objects for account 111122223333", all)
 	}
 	page, err := w.Configs.ListConfigEntries(ctx, alice, "bkt", object.NamedMetrics, "")
 	testutil.Must(t, err)
 	if len(page.IDs) != 1 {
-		t.Errorf("%+v", page)
+		t.Errorf("listed configurations = %+v, want 1", page)
 	}
 }

@@ -78,8 +78,8 @@ func (rd *reader) open(
 	return err
 }
 
-// absentPart returns the error for a reader without the right key. That is refusal, unless the part does not exist and
-// the dialect reports this first.
+// absentPart returns the error for a caller without the right key: the argument refusal, unless the part does not exist
+// and the dialect reports that first.
 func (rd *reader) absentPart(ctx context.Context, b *bucket, in *GetInput, f found, refusal error) error {
 	if rd.dialect.AbsentPartInvalid && in.PartNumber != 0 {
 		if err := rd.open(ctx, nil, b, in, f, &GetResult{}, false); errs.ReasonOf(err) == InvalidPart {

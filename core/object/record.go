@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/tagging"
 )
 
-// record is a version with what only the request that writes it knows.
+// record is a version, together with the state that only the request that writes it knows.
 type record struct {
 	rows.Version
 

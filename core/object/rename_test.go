@@ -122,7 +122,7 @@ func TestRenameConditions(t *testing.T) {
 		{Source: "a", Key: "c", SrcConditions: object.ReadConditions{IfUnmodifiedSince: time.Now().Add(-time.Hour)}},
 	} {
 		if err := try(in); errs.KindOf(err) != errs.Precondition {
-			t.Errorf("%+v: %v", in, err)
+			t.Errorf("Rename(%+v) = %v, want a failed precondition", in, err)
 		}
 	}
 	reason(t, try(object.RenameInput{Source: "none", Key: "c"}), object.NoSuchKey)
@@ -140,9 +140,9 @@ func TestRenameConditions(t *testing.T) {
 	}
 }
 
-// TestRenameAgainstWriters renames objects during concurrent writes. No acknowledged write may be lost, and no object may
+// TestRenameLosesNoConcurrentWrite renames objects during concurrent writes. No acknowledged write may be lost, and no object may
 // exist twice.
-func TestRenameAgainstWriters(t *testing.T) {
+func TestRenameLosesNoConcurrentWrite(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	for round := range 50 {

@@ -32,7 +32,7 @@ func TestReplicationKeepsEncryption(t *testing.T) {
 			asked      object.Encryption
 			dst, keyed object.EncryptionMethod
 			key        string // of the replica in dst
-			away       replication.Encryption
+			remote     replication.Encryption
 		}{
 			"plain":  {object.Encryption{}, object.EncryptNone, object.EncryptKMSTwice, "", replication.Encryption{}},
 			"sealed": {object.Encryption{Method: object.EncryptS3}, object.EncryptS3, object.EncryptS3, "", replication.Encryption{}},
@@ -51,8 +51,8 @@ func TestReplicationKeepsEncryption(t *testing.T) {
 			if got := w.wantBody("keyed", key, "", text).Encryption; got.Method != c.keyed {
 				t.Errorf("%s where there is a default: %+v", key, got)
 			}
-			if got := f.encryption(key); got != c.away {
-				t.Errorf("%s away: %+v, want %+v", key, got, c.away)
+			if got := f.encryption(key); got != c.remote {
+				t.Errorf("%s in the remote store: %+v, want %+v", key, got, c.remote)
 			}
 		}
 		// If the key does not exist, the replication fails. The replica must not be stored without encryption.

@@ -131,7 +131,7 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 		w.put("src", "before", []byte("x"))
 		w.replicate(bucketconfig.ReplicationRule{Bucket: "arn:aws:s3:::dst", Class: "STANDARD_IA", Markers: ptr(true)})
 		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "before"}); err != nil || h.Replication != object.ReplicationNone {
-			t.Errorf("%+v %v", h, err)
+			t.Errorf("Head of an object older than the rule = %+v %v, want no replication status", h, err)
 		}
 		large := body(7, 300<<10)
 		res, err := w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "k", Body: bytes.NewReader(large), Size: int64(len(large)),
@@ -141,14 +141,14 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 		got := w.wantBody("dst", "k", res.VersionID, large)
 		if got.Replication != object.ReplicationReplica || got.VersionID != res.VersionID || !got.LastModified.Equal(h.LastModified) || got.StorageClass != "STANDARD_IA" ||
 			got.ETag != h.ETag || len(got.Metadata) != 1 || len(got.Tags) != 1 || got.Headers.ContentType != "text/x" {
-			t.Errorf("%+v", got.Info)
+			t.Errorf("replica = %+v, want status REPLICA, class STANDARD_IA, and the source's version, time, ETag, metadata and tags", got.Info)
 		}
 		// Changed tags are replicated without a new version.
 		_, err = w.PutTagging(ctx, alice, "src", "k", "", []tagging.Tag{{Key: "new", Value: "tag"}})
 		testutil.Must(t, err)
 		w.status("k", object.ReplicationCompleted)
 		if tags, _, err := w.Tagging(ctx, alice, "dst", "k", ""); err != nil || len(tags) != 1 || tags[0].Key != "new" {
-			t.Errorf("%v %v", tags, err)
+			t.Errorf("tags of the replica = %v %v, want only the tag new", tags, err)
 		}
 		// Archived objects are replicated without a restore.
 		_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "src", Key: "cold", Body: bytes.NewReader([]byte("cold")), Size: 4, StorageClass: "GLACIER"})
@@ -199,13 +199,13 @@ func TestRemoteReplicationSurvivesOutagesAndRestarts(t *testing.T) {
 		w.put("src", "a/b/1", []byte("123"))
 		time.Sleep(50 * time.Millisecond)
 		if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "src", Key: "a/b/1"}); err != nil || h.Replication != object.ReplicationPending {
-			t.Errorf("%+v %v", h, err)
+			t.Errorf("Head during the outage = %+v %v, want status PENDING", h, err)
 		}
 		// The other destination already has the object, with the storage class of the rule with the higher priority.
 		for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 			if h, err := w.Head(ctx, alice, &object.GetInput{Bucket: "dst", Key: "a/b/1"}); err == nil {
 				if h.StorageClass != "GLACIER_IR" {
-					t.Errorf("%+v", h)
+					t.Errorf("replica = %+v, want class GLACIER_IR", h)
 				}
 				break
 			}
@@ -234,7 +234,7 @@ func TestRemoteReplicationSurvivesOutagesAndRestarts(t *testing.T) {
 				break
 			}
 			if time.Now().After(deadline) {
-				t.Fatalf("%q", log)
+				t.Fatalf("timed out waiting for the expected calls; the remote received %q", log)
 			}
 		}
 		// If the destination refuses an object permanently, the replication fails.
@@ -245,7 +245,7 @@ func TestRemoteReplicationSurvivesOutagesAndRestarts(t *testing.T) {
 	})
 }
 
-func TestReplicationRefusals(t *testing.T) {
+func TestInvalidReplicationConfigurationsAreRefused(t *testing.T) {
 	w, _ := replicationWorld(t)
 	w.bucket("plain")
 	put := func(bucket string, r bucketconfig.ReplicationRule) error {
@@ -271,7 +271,7 @@ func TestReplicationRefusals(t *testing.T) {
 		})),
 	} {
 		if errs.ReasonOf(err) != object.InvalidRequest {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want InvalidRequest", name, err)
 		}
 	}
 	wantErr(t, put("src", with(func(r *bucketconfig.ReplicationRule) { r.Bucket = "dst" })), errs.Invalid, object.InvalidArgument)

@@ -25,7 +25,7 @@ func tags(n int) (ts []tagging.Tag) {
 	return ts
 }
 
-func TestWhatMayBePut(t *testing.T) {
+func TestPutValidatesItsInput(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	long := strings.Repeat("x", 129)
@@ -197,7 +197,7 @@ func TestReadConditions(t *testing.T) {
 	}
 }
 
-func TestRanges(t *testing.T) {
+func TestRangeReads(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "key", []byte("0123456789"))
@@ -229,7 +229,7 @@ func TestRanges(t *testing.T) {
 		}
 		testutil.Must(t, err)
 		if string(data) != c.want || !res.Partial || (res.Checksums != nil) != (len(data) == 10) {
-			t.Errorf("%+v: %q %+v", c.r, data, res)
+			t.Errorf("Get of range %+v = %q, %+v, want the partial body %q, with checksums only for the whole object", c.r, data, res, c.want)
 		}
 	}
 
@@ -247,7 +247,7 @@ func TestRanges(t *testing.T) {
 	}
 }
 
-func TestBodyReads(t *testing.T) {
+func TestBodySupportsReadAndWriteTo(t *testing.T) {
 	w := newWorld(t, func(c *object.Config) { c.BlobSize = 100_000 })
 	w.bucket("bkt")
 	for _, n := range []int{0, 10, 300_000, 1_500_000} {
@@ -298,7 +298,7 @@ func (o oneByte) Read(p []byte) (int, error) { return o.Body.Read(p[:min(1, len(
 
 type readOnly struct{ io.Reader }
 
-func TestWhoMayDoWhat(t *testing.T) {
+func TestOperationsRequirePermission(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "key", []byte("x"))

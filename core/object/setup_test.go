@@ -47,7 +47,7 @@ func principal(account string) iam.Principal {
 
 // rules allows everything to the owner of a resource, except for the actions that a test forbids.
 type rules struct {
-	object.Authority // nil: what is asked only about roles that exist
+	object.Authority // nil: the methods that are called only for existing roles
 
 	mu     sync.Mutex
 	forbid map[string]bool

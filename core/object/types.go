@@ -110,7 +110,7 @@ type Info struct {
 	Checksums    []Checksum
 	PartsCount   int                  // number of parts it was uploaded in; 0 if it was not uploaded in parts
 	Multipart    bool                 // created by CompleteMultipartUpload
-	Lock         ObjectLock           // without what the caller may not see
+	Lock         ObjectLock           // without the fields that the caller may not see
 	Expires      *bucketconfig.Expiry // expiration by lifecycle rules; only for a read of the current version without a version ID
 	Replication  ReplicationStatus
 	Restore      *Restore // state of the restore of an archived version
@@ -221,11 +221,11 @@ type CopyInput struct {
 	Metadata          []Meta
 	Tags              []tagging.Tag
 	StorageClass      string
-	Lock              ObjectLock         // that of the source is never copied
-	ACL               ACLInput           // that of the source is never copied
-	ChecksumAlgorithm checksum.Algorithm // checksum.None: use that of the source
+	Lock              ObjectLock         // never copied from the source
+	ACL               ACLInput           // never copied from the source
+	ChecksumAlgorithm checksum.Algorithm // checksum.None: use the algorithm of the source
 	Conditions        WriteConditions
-	Encryption        Encryption // that of the source is never used; for UploadPartCopy, only the customer's key counts
+	Encryption        Encryption // the source's encryption is never used; for UploadPartCopy, only the customer's key counts
 }
 
 // CopyResult is the result of a copy.

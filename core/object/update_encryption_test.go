@@ -72,7 +72,7 @@ func TestUpdateEncryption(t *testing.T) {
 		}
 	}
 	if got := w.wantBody("lck", "older", older.VersionID, body(3000, 3000)); got.Encryption.KeyID != key.ARN || got.ETag != older.ETag {
-		t.Errorf("%+v", got.Info)
+		t.Errorf("older version = %+v, want the new KMS key and an unchanged ETag", got.Info)
 	}
 	_, err = w.keys.SetEnabled(ctx, alice.AccountID, other.ID, false)
 	testutil.Must(t, err)
@@ -83,7 +83,7 @@ func TestUpdateEncryption(t *testing.T) {
 	for name, enc := range map[string]object.Encryption{"none": {}, "twice": methods["DSSE-KMS"], "customer": methods["SSE-C"]} {
 		put(name, 10, enc)
 		if err := update(name, "", key.ARN); errs.ReasonOf(err) != object.InvalidRequest {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("updating the encryption of %s: got %v, want InvalidRequest", name, err)
 		}
 	}
 	put("k", 10, methods["SSE-S3"])
@@ -97,7 +97,7 @@ func TestUpdateEncryption(t *testing.T) {
 	testutil.Must(t, w.retain("k", "", object.LockGovernance, time.Now().Add(time.Hour), false))
 	wantErr(t, update("k", "", key.ARN), errs.Denied, object.AccessDenied)
 	if got := w.wantBody("lck", "k", "", body(10, 10)); got.Encryption.Method != object.EncryptS3 {
-		t.Errorf("%+v", got.Info)
+		t.Errorf("object after a denied update = %+v, want SSE-S3", got.Info)
 	}
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestAmendAgainstDelete changes a version while it is deleted. A deleted version must not exist again, and a delete must
+// TestVersionUpdateRacesSafelyWithDelete changes a version while it is deleted. A deleted version must not exist again, and a delete must
 // fail if a lock was acknowledged before it.
-func TestAmendAgainstDelete(t *testing.T) {
+func TestVersionUpdateRacesSafelyWithDelete(t *testing.T) {
 	w := lockWorld(t)
 	for i := range 60 {
 		v := w.putLocked("key", object.ObjectLock{})
@@ -37,9 +37,9 @@ func TestAmendAgainstDelete(t *testing.T) {
 	}
 }
 
-// TestDeleteVersionsTogether checks that all versions of a key can be deleted at the same time, although a delete can make
+// TestVersionsOfOneKeyCanBeDeletedConcurrently checks that all versions of a key can be deleted at the same time, although a delete can make
 // another version the current one while requests look for it.
-func TestDeleteVersionsTogether(t *testing.T) {
+func TestVersionsOfOneKeyCanBeDeletedConcurrently(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
@@ -64,8 +64,8 @@ func TestDeleteVersionsTogether(t *testing.T) {
 	}
 }
 
-// TestListVersionsBehindDeleted checks that a page is complete if its marker is a version that has been deleted since.
-func TestListVersionsBehindDeleted(t *testing.T) {
+// TestListVersionsContinuesAfterDeletedMarker checks that a page is complete if its marker is a version that has been deleted since.
+func TestListVersionsContinuesAfterDeletedMarker(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "a", []byte("null"))
@@ -102,7 +102,7 @@ func TestListVersionsBehindDeleted(t *testing.T) {
 	w.rules.set("s3:ListBucketVersions")
 	_, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 1})
 	if errs.KindOf(err) != errs.Denied {
-		t.Errorf("%v", err)
+		t.Errorf("ListVersions = %v, want an error of kind Denied", err)
 	}
 }
 

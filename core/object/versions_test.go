@@ -10,23 +10,23 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-func TestVersions(t *testing.T) {
+func TestVersioningKeepsAndRestoresVersions(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	w.put("bkt", "key", []byte("old"))
 	v, err := w.Configs.BucketVersioning(ctx, alice, "bkt")
 	if err != nil || v != object.VersioningOff {
-		t.Errorf("%v %v", v, err)
+		t.Errorf("BucketVersioning of a new bucket = %v %v, want off", v, err)
 	}
 	wantErr(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningOff), errs.Invalid, object.InvalidArgument)
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	if v, err = w.Configs.BucketVersioning(ctx, alice, "bkt"); err != nil || v != object.VersioningEnabled {
-		t.Errorf("%v %v", v, err)
+		t.Errorf("BucketVersioning = %v %v, want enabled", v, err)
 	}
 	one := w.put("bkt", "key", []byte("one"))
 	two := w.put("bkt", "key", []byte("two"))
 	if one.VersionID == two.VersionID || len(one.VersionID) < 16 {
-		t.Errorf("%q %q", one.VersionID, two.VersionID)
+		t.Errorf("version IDs of two puts = %q %q, want distinct IDs of at least 16 characters", one.VersionID, two.VersionID)
 	}
 	w.wantBody("bkt", "key", "null", []byte("old"))
 	w.wantBody("bkt", "key", one.VersionID, []byte("one"))
@@ -35,18 +35,18 @@ func TestVersions(t *testing.T) {
 	del, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key"})
 	testutil.Must(t, err)
 	if !del.DeleteMarker || del.VersionID == "" {
-		t.Errorf("%+v", del)
+		t.Errorf("Delete = %+v, want a delete marker with a version ID", del)
 	}
 	_, _, err = w.get("bkt", "key", "")
 	wantErr(t, err, errs.NotFound, object.MarkerNotFound)
 	var e *errs.E
 	if !errors.As(err, &e) || e.Detail["VersionId"] != del.VersionID {
-		t.Errorf("%+v", e)
+		t.Errorf("error = %+v, want the version ID of the delete marker in its details", e)
 	}
 	_, _, err = w.get("bkt", "key", del.VersionID)
 	wantErr(t, err, errs.Invalid, object.MethodNotAllowed)
 	if !errors.As(err, &e) || e.Detail["VersionId"] != del.VersionID || e.Detail["LastModified"] == "" {
-		t.Errorf("%+v", e)
+		t.Errorf("error = %+v, want the version ID and time of the delete marker in its details", e)
 	}
 	if p := w.list(object.ListInput{Bucket: "bkt", MaxKeys: 10}); len(p.Entries) != 0 {
 		t.Errorf("a delete marker is listed: %+v", p)
@@ -66,21 +66,21 @@ func TestVersions(t *testing.T) {
 	cp, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", SrcVersionID: one.VersionID, Bucket: "bkt", Key: "key"})
 	testutil.Must(t, err)
 	if cp.SrcVersionID != one.VersionID || cp.VersionID == one.VersionID {
-		t.Errorf("%+v", cp)
+		t.Errorf("Copy = %+v, want the first version as source and a new version ID", cp)
 	}
 	w.wantBody("bkt", "key", "", []byte("one"))
 
 	// Each version has its own tags.
 	tv, err := w.PutTagging(ctx, alice, "bkt", "key", two.VersionID, tags(1))
 	if err != nil || tv != two.VersionID {
-		t.Errorf("%q %v", tv, err)
+		t.Errorf("PutTagging = %q %v, want version %q", tv, err, two.VersionID)
 	}
 	got, tv, err := w.Tagging(ctx, alice, "bkt", "key", two.VersionID)
 	if err != nil || tv != two.VersionID || len(got) != 1 {
-		t.Errorf("%v %q %v", got, tv, err)
+		t.Errorf("Tagging = %v %q %v, want 1 tag of version %q", got, tv, err, two.VersionID)
 	}
 	if got, _, err = w.Tagging(ctx, alice, "bkt", "key", ""); err != nil || len(got) != 0 {
-		t.Errorf("%v %v", got, err)
+		t.Errorf("Tagging of the current version = %v %v, want no tags", got, err)
 	}
 	if _, err = w.DeleteTagging(ctx, alice, "bkt", "key", two.VersionID); err != nil {
 		t.Error(err)
@@ -90,17 +90,17 @@ func TestVersions(t *testing.T) {
 	// With suspended versioning, a put replaces the null version, even if it is not the current one.
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningSuspended))
 	if res := w.put("bkt", "key", []byte("null2")); res.VersionID != "null" {
-		t.Errorf("%+v", res)
+		t.Errorf("Put while versioning is suspended = %+v, want version null", res)
 	}
 	w.wantBody("bkt", "key", "null", []byte("null2"))
 	if del, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key"}); err != nil || del.VersionID != "null" || !del.DeleteMarker {
-		t.Errorf("%+v %v", del, err)
+		t.Errorf("Delete while versioning is suspended = %+v %v, want a delete marker of version null", del, err)
 	}
 	_, _, err = w.get("bkt", "key", "null")
 	wantErr(t, err, errs.Invalid, object.MethodNotAllowed)
 	// After the delete marker is removed, the newest version is current again.
 	if del, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "key", VersionID: "null"}); err != nil || !del.DeleteMarker {
-		t.Errorf("%+v %v", del, err)
+		t.Errorf("Delete of version null = %+v %v, want a removed delete marker", del, err)
 	}
 	w.wantBody("bkt", "key", "", []byte("one"))
 }
@@ -164,7 +164,7 @@ func TestCopy(t *testing.T) {
 		return r
 	}
 	if h := head("bkt", "src").Headers; h != (object.Headers{ContentType: "a/b", CacheControl: "c", WebsiteRedirect: "/x", Expires: "e", ContentLanguage: "de", ContentDisposition: "d", ContentEncoding: "gzip"}) {
-		t.Errorf("%+v", h)
+		t.Errorf("headers of the source = %+v, want the headers that were put", h)
 	}
 	copyTo := func(change func(*object.CopyInput)) error {
 		in := &object.CopyInput{SrcBucket: "bkt", SrcKey: "src", Bucket: "other", Key: "dst"}
@@ -174,14 +174,14 @@ func TestCopy(t *testing.T) {
 	}
 	testutil.Must(t, copyTo(func(*object.CopyInput) {}))
 	if h := head("other", "dst"); h.Headers.ContentType != "a/b" || h.Headers.WebsiteRedirect != "" || len(h.Metadata) != 1 || len(h.Tags) != 2 || h.StorageClass != "STANDARD" {
-		t.Errorf("%+v", h.Info)
+		t.Errorf("copy = %+v, want the source's content type, metadata and tags, no redirect, and class STANDARD", h.Info)
 	}
 	testutil.Must(t, copyTo(func(in *object.CopyInput) {
 		in.ReplaceMetadata, in.Headers.ContentType, in.StorageClass = true, "x/y", "GLACIER_IR"
 		in.ReplaceTags = true
 	}))
 	if h := head("other", "dst"); h.Headers.ContentType != "x/y" || h.Headers.CacheControl != "" || h.Metadata != nil || h.Tags != nil || h.StorageClass != "GLACIER_IR" {
-		t.Errorf("%+v", h.Info)
+		t.Errorf("copy with replaced attributes = %+v, want type x/y, class GLACIER_IR and nothing of the source", h.Info)
 	}
 	itself := func(in *object.CopyInput) { in.Bucket, in.Key = "bkt", "src" }
 	wantErr(t, copyTo(itself), errs.Invalid, object.InvalidRequest)
@@ -191,7 +191,7 @@ func TestCopy(t *testing.T) {
 		in.ReplaceMetadata, in.Metadata = true, []object.Meta{{Name: "new", Value: "1"}}
 	}))
 	if h := head("bkt", "src"); len(h.Metadata) != 1 || h.Metadata[0].Name != "new" || len(h.Tags) != 2 {
-		t.Errorf("%+v", h.Info)
+		t.Errorf("object copied onto itself = %+v, want the new metadata and its 2 tags", h.Info)
 	}
 	for name, c := range map[string]struct {
 		change func(*object.CopyInput)
@@ -212,8 +212,8 @@ func TestCopy(t *testing.T) {
 	}
 }
 
-// TestTimesGrow checks that the times and version IDs of a key never decrease, even if the clock does.
-func TestTimesGrow(t *testing.T) {
+// TestVersionTimesNeverDecrease checks that the times and version IDs of a key never decrease, even if the clock does.
+func TestVersionTimesNeverDecrease(t *testing.T) {
 	w := newWorld(t)
 	w.bucket("bkt")
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))

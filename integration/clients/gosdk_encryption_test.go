@@ -240,7 +240,7 @@ func filesBelow(t *testing.T, s *harness.Server) []byte {
 
 // TestEncryptedAtRest searches the data folder and the log of a server for what was stored encrypted, and for keys and secrets: right
 // after a crash, when the store's log still has it all, and after everything was rewritten by compaction. (The server's own keys,
-// which no client knows, are searched for by TestStoredBytesTellNothing in core/object.)
+// which no client knows, are searched for by TestFilesContainNoPlaintextOrKeys in core/object.)
 func TestEncryptedAtRest(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 2, Args: []string{"--log-level", "debug", "--access-log", "all"}})
 	c := goClient(t, s)

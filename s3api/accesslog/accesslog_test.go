@@ -38,7 +38,7 @@ func (s *sink) of(target string) string {
 
 func logTo(target string) *object.Logging { return &object.Logging{Target: target, Prefix: "p/"} }
 
-func TestCloseDeliversWhatIsLeft(t *testing.T) {
+func TestCloseDeliversPendingRecords(t *testing.T) {
 	var s sink
 	l := accesslog.New(accesslog.Config{Deliver: s.deliver, Interval: time.Hour})
 	for _, r := range []string{"a\n", "b\n", "c\n"} {
@@ -47,7 +47,7 @@ func TestCloseDeliversWhatIsLeft(t *testing.T) {
 	l.Add(logTo("two"), time.Now(), []byte("d\n"))
 	l.Close(context.Background())
 	if s.of("one") != "a\nb\nc\n" || s.of("two") != "d\n" || len(s.keys) != 2 || !strings.HasPrefix(s.keys[0], "p/") {
-		t.Errorf("%q %q", s.got, s.keys)
+		t.Errorf("Close delivered %q under keys %q, want all records in 2 objects with prefix p/", s.got, s.keys)
 	}
 	l.Add(logTo("one"), time.Now(), []byte("late\n"))
 	l.Close(context.Background())
@@ -74,11 +74,11 @@ func TestCloseDuringDelivery(t *testing.T) {
 	l.Add(logTo("one"), time.Now(), []byte("b\n"))
 	l.Close(context.Background())
 	if got := s.of("one"); got != "a\nb\n" {
-		t.Errorf("%q", got)
+		t.Errorf("Close delivered %q, want records a and b", got)
 	}
 }
 
-func TestFullBatchGoesAtOnce(t *testing.T) {
+func TestFullBatchIsDeliveredImmediately(t *testing.T) {
 	var s sink
 	l := accesslog.New(accesslog.Config{Deliver: s.deliver, Interval: time.Hour, Batch: 8, Memory: 16})
 	defer l.Close(context.Background())
@@ -95,6 +95,6 @@ func TestFullBatchGoesAtOnce(t *testing.T) {
 	l.Add(logTo("small"), time.Now(), []byte(strings.Repeat("x", 20))) // dropped, because the memory limit is exceeded
 	l.Flush(context.Background())
 	if got := s.of("small"); got != "a\n" {
-		t.Errorf("%q", got)
+		t.Errorf("Flush delivered %q, want record a", got)
 	}
 }

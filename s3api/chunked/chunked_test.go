@@ -161,8 +161,8 @@ func TestRoundTrip(t *testing.T) {
 	}
 }
 
-// TestEveryChangeIsSeen checks that a signed or hashed body is refused if a byte is changed, removed or added.
-func TestEveryChangeIsSeen(t *testing.T) {
+// TestEveryChangedByteIsDetected checks that a signed or hashed body is refused if a byte is changed, removed or added.
+func TestEveryChangedByteIsDetected(t *testing.T) {
 	data := random(300)
 	for _, m := range modes() {
 		t.Run(m.name, func(t *testing.T) {
@@ -200,7 +200,7 @@ func harmless(body []byte, i int) bool {
 	return tail > 0 && i > tail+100 && (body[i] == '\r' || body[i] == '\n')
 }
 
-func TestRefusals(t *testing.T) {
+func TestMalformedBodiesAreRefused(t *testing.T) {
 	unsigned := func(body, trailer string, size int64) (string, chunked.Options) {
 		return body, chunked.Options{PayloadHash: sigv4.StreamingUnsignedTrailer, ContentLength: -1, DecodedLength: size, Trailer: trailer}
 	}
@@ -293,7 +293,7 @@ func TestChunksKeepTheirOrder(t *testing.T) {
 		"moved": {part(1), part(0), part(2), last}, "repeated": {part(0), part(0), part(0), last}, "swapped": {part(0), part(2), part(1), last},
 	} {
 		if _, _, err := decode(bytes.NewReader(bytes.Join(parts, nil)), o, 64); errs.ReasonOf(err) != chunked.SignatureDoesNotMatch {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: decode = %v, want SignatureDoesNotMatch", name, err)
 		}
 	}
 	o.DecodedLength = 6
@@ -302,16 +302,16 @@ func TestChunksKeepTheirOrder(t *testing.T) {
 	}
 }
 
-func TestNoBody(t *testing.T) {
+func TestMissingBodyDecodesAsEmpty(t *testing.T) {
 	for _, hash := range []string{"", sigv4.UnsignedPayload, sigv4.EmptySHA256} {
 		if got, _, err := decode(nil, chunked.Options{PayloadHash: hash, ContentLength: 0, DecodedLength: -1}, 10); err != nil || len(got) != 0 {
-			t.Errorf("%s: %q, %v", hash, got, err)
+			t.Errorf("decode without a body, with payload hash %q = %q, %v, want no bytes", hash, got, err)
 		}
 	}
 }
 
-// TestSourceErrors checks that errors of the connection are returned as such, and not as errors in the framing.
-func TestSourceErrors(t *testing.T) {
+// TestConnectionErrorsArePassedThrough checks that errors of the connection are returned as such, and not as errors in the framing.
+func TestConnectionErrorsArePassedThrough(t *testing.T) {
 	broken := errors.New("connection reset")
 	for _, m := range modes() {
 		body, o := m.make(random(10_000), []int{1000})

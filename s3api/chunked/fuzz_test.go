@@ -91,7 +91,7 @@ func FuzzSigned(f *testing.F) {
 		o := chunked.Options{PayloadHash: sigv4.StreamingSignedTrailer, ContentLength: int64(len(body)), DecodedLength: int64(len(data)), Trailer: "x-amz-checksum-sha1", Signature: seed()}
 		got, _, err := decode(bytes.NewReader(body), o, 1000)
 		if err != nil || !bytes.Equal(got, data) {
-			t.Fatalf("%v", err)
+			t.Fatalf("decode returned other bytes or the error %v, want the encoded data", err)
 		}
 		body[int(at)%len(body)] ^= flip
 		got, r, err := decode(bytes.NewReader(body), o, 1000)
@@ -122,8 +122,8 @@ func FuzzTrailers(f *testing.F) {
 	})
 }
 
-// TestAllocations checks that the number of allocations does not depend on the number of chunks.
-func TestAllocations(t *testing.T) {
+// TestAllocationsDoNotGrowWithChunks checks that the number of allocations does not depend on the number of chunks.
+func TestAllocationsDoNotGrowWithChunks(t *testing.T) {
 	data := random(1 << 20)
 	buf := make([]byte, 256<<10)
 	for _, m := range modes() {

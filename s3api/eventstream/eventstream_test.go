@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/s3api/eventstream"
 )
 
-func TestMessagesAreReadByOthers(t *testing.T) {
+func TestMessagesAreReadByIndependentDecoder(t *testing.T) {
 	var b []byte
 	payloads := [][]byte{nil, []byte("x"), bytes.Repeat([]byte{0, 255}, 100_000)}
 	for _, p := range payloads {

@@ -42,14 +42,14 @@ func TestCheck(t *testing.T) {
 	} {
 		p, err := postpolicy.Parse(encode(head + c.conditions + "]}"))
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Parse = %v, want success", name, err)
 			continue
 		}
 		err = p.Check(c.fields, now)
 		var v *postpolicy.Violation
 		switch {
 		case c.want == "" && err != nil:
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Check = %v, want success", name, err)
 		case c.want != "" && (!errors.As(err, &v) || v.Message != c.want):
 			t.Errorf("%s: %v, want %s", name, err, c.want)
 		}
@@ -59,14 +59,14 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestSizes(t *testing.T) {
+func TestContentLengthRangesIntersect(t *testing.T) {
 	p, err := postpolicy.Parse(encode(`{"expiration": "2026-01-02T03:04:06Z", "conditions": [["content-length-range", 5, "100"], ["content-length-range", 1, 50]]}`))
 	if err != nil || p.MinSize != 5 || p.MaxSize != 50 {
-		t.Errorf("%+v %v", p, err)
+		t.Errorf("Parse = %+v %v, want sizes from 5 to 50", p, err)
 	}
 }
 
-func TestInvalidDocuments(t *testing.T) {
+func TestInvalidDocumentsAreRefused(t *testing.T) {
 	const e = `"expiration": "2026-01-02T03:04:06Z"`
 	for _, doc := range []string{
 		``, `{`, `[]`, `{}`, `null`, `{` + e + `}`, `{"conditions": []}`, `{"expiration": "tomorrow", "conditions": []}`,

@@ -113,7 +113,7 @@ func TestFrom(t *testing.T) {
 		e := s3err.From(c.err)
 		body := string(e.AppendXML(nil, "ID", "HOST"))
 		if e.Code != c.code || e.Status != c.status || !strings.Contains(body, c.has) || c.hasNot != "" && strings.Contains(body, c.hasNot) {
-			t.Errorf("%s: %d %s", name, e.Status, body)
+			t.Errorf("%s: got %d %s, want %d %s with %q and without %q", name, e.Status, body, c.status, c.code, c.has, c.hasNot)
 		}
 		if e.Status == 500 && !errors.Is(e, secret) {
 			t.Errorf("%s: the cause is lost for the log", name)
@@ -124,11 +124,11 @@ func TestFrom(t *testing.T) {
 	}
 }
 
-// TestWithCopies checks that With returns a copy, so that a shared error never contains the details of several requests.
-func TestWithCopies(t *testing.T) {
+// TestWithReturnsACopy checks that With returns a copy, so that a shared error never contains the details of several requests.
+func TestWithReturnsACopy(t *testing.T) {
 	base := s3err.New(s3err.NoSuchKey).With("A", "1")
 	one, two := base.With("Key", "one"), base.With("Key", "two")
 	if len(base.Details) != 1 || one.Details[1].Value != "one" || two.Details[1].Value != "two" {
-		t.Errorf("%v %v %v", base.Details, one.Details, two.Details)
+		t.Errorf("details of the base and two derived errors = %v %v %v, want With to leave the others unchanged", base.Details, one.Details, two.Details)
 	}
 }

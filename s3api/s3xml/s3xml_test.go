@@ -17,11 +17,11 @@ func TestDecode(t *testing.T) {
 	err := s3xml.Decode([]byte(`<?xml version="1.0" encoding="UTF-8"?><!-- hi --><Delete xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Quiet>true</Quiet>`+
 		`<Object><Key>a &amp; b</Key></Object><x:Object xmlns:x="urn:y"><x:Key>c</x:Key><x:VersionId>v</x:VersionId></x:Object></Delete> `+"\n<!-- end -->"), "Delete", &d)
 	if err != nil || !d.Quiet || len(d.Objects) != 2 || d.Objects[0].Key != "a & b" || d.Objects[1].VersionID != "v" {
-		t.Errorf("%+v %v", d, err)
+		t.Errorf("Decode = %+v %v, want a quiet Delete of 2 objects", d, err)
 	}
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRefusesMalformedDocuments(t *testing.T) {
 	for name, doc := range map[string]string{
 		"empty":            ``,
 		"another root":     `<Other></Other>`,
@@ -50,14 +50,14 @@ func TestDecodeRefuses(t *testing.T) {
 		"text in between":  "<Delete>x<Object><Key>k</Key></Object></Delete>",
 	} {
 		if err := s3xml.Decode([]byte(doc), "Delete", &s3xml.Delete{}); !errors.Is(err, s3xml.ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Decode = %v, want ErrMalformed", name, err)
 		}
 	}
 }
 
-// TestDecodeStrictly checks that a document can only contain elements that its Go type has. This includes nested fields,
+// TestDecodeRefusesUnknownElements checks that a document can only contain elements that its Go type has. This includes nested fields,
 // pointers and slices.
-func TestDecodeStrictly(t *testing.T) {
+func TestDecodeRefusesUnknownElements(t *testing.T) {
 	for doc, want := range map[string]bool{
 		`<LoggingEnabled><TargetGrants/></LoggingEnabled>`:                                                                  true,
 		`<LoggingEnabled><TargetGrants><Grant/><Grant/></TargetGrants></LoggingEnabled>`:                                    true,
@@ -70,18 +70,18 @@ func TestDecodeStrictly(t *testing.T) {
 	} {
 		err := s3xml.Decode([]byte("<BucketLoggingStatus>"+doc+"</BucketLoggingStatus>"), "BucketLoggingStatus", &s3xml.BucketLoggingStatus{})
 		if (err == nil) != want {
-			t.Errorf("%s: %v", doc, err)
+			t.Errorf("Decode(%s) = %v, want success: %t", doc, err, want)
 		}
 	}
 	var r s3xml.RestoreRequest
 	err := s3xml.Decode([]byte(`<RestoreRequest><OutputLocation><S3><BucketName>b</BucketName></S3><S3/>x</OutputLocation></RestoreRequest>`), "RestoreRequest", &r)
 	if err != nil || r.Output == nil || r.Select != nil {
-		t.Errorf("%+v %v", r, err)
+		t.Errorf("Decode = %+v %v, want an output location and no select parameters", r, err)
 	}
 }
 
-// TestDecodeLargest checks that requests with 10,000 parts or 1,000 keys are within the limits.
-func TestDecodeLargest(t *testing.T) {
+// TestDecodeAcceptsLargestRequests checks that requests with 10,000 parts or 1,000 keys are within the limits.
+func TestDecodeAcceptsLargestRequests(t *testing.T) {
 	part := "<Part><PartNumber>1</PartNumber><ETag>&quot;d41d8cd98f00b204e9800998ecf8427e&quot;</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part>\n"
 	var c s3xml.CompleteMultipartUpload
 	if err := s3xml.Decode([]byte("<CompleteMultipartUpload>"+strings.Repeat(part, 10_000)+"</CompleteMultipartUpload>"), "CompleteMultipartUpload", &c); err != nil || len(c.Parts) != 10_000 {
@@ -132,10 +132,10 @@ func TestTimesOfOneDocument(t *testing.T) {
 	}
 }
 
-func TestAppendTimeIsTheFormat(t *testing.T) {
+func TestAppendTimeMatchesTimeFormat(t *testing.T) {
 	for _, tm := range []time.Time{{}, time.Unix(0, 0), time.Date(1999, 12, 31, 23, 59, 59, 999_999_999, time.FixedZone("x", 3600)), time.Date(12345, 1, 1, 0, 0, 0, 0, time.UTC)} {
 		if got, want := string(s3xml.AppendTime(nil, "t", tm)), "<t>"+tm.UTC().Truncate(time.Second).Format(s3xml.TimeFormat)+"</t>"; got != want {
-			t.Errorf("%v: %s", tm, got)
+			t.Errorf("AppendTime(%v) = %s, want %s", tm, got, want)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func FuzzText(f *testing.F) {
 		d := xml.NewDecoder(strings.NewReader(string(doc)))
 		var got string
 		if err := d.Decode(&got); err != nil || got != s {
-			t.Errorf("%q: %q %v", s, got, err)
+			t.Errorf("round trip of %q = %q, %v, want the same text", s, got, err)
 		}
 		if _, err := d.Token(); !errors.Is(err, io.EOF) {
 			t.Errorf("%q: something follows", s)
@@ -190,7 +190,7 @@ func TestParse(t *testing.T) {
 		t.Error(got)
 	}
 	if n.Text("G", "T") != "1 < 2" || n.Child("N") != nil || len(n.All("G")) != 2 {
-		t.Errorf("%+v", n)
+		t.Errorf("Parse = %+v, want two G elements, the first with text 1 < 2, and no N", n)
 	}
 	for name, doc := range map[string]string{
 		"absent": "<Root></Root>", "value": "<Root><A>z</A></Root>", "twice": "<Root><A>x</A><A>x</A></Root>", "unknown": "<Root><A>x</A><Z/></Root>",
@@ -199,7 +199,7 @@ func TestParse(t *testing.T) {
 		"doctype": "<!DOCTYPE x><Root><A>x</A></Root>",
 	} {
 		if _, err := s3xml.Parse([]byte(doc), root); !errors.Is(err, s3xml.ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Parse = %v, want ErrMalformed", name, err)
 		}
 	}
 }

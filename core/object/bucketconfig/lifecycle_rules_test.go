@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestLifecycleRulesDecideAsTheFilesSay runs the files in testdata/lifecycle. The flag -rewrite updates their expected
+// TestLifecycleRulesMatchTestdata runs the files in testdata/lifecycle. The flag -rewrite updates their expected
 // output. The commands are:
 //
 //	rules [minimum=M]                  validates the input, one JSON rule per line, and makes it the configuration
@@ -26,7 +26,7 @@ import (
 //
 // An input line is a key followed by any of modified=T, size=N, class=C, tag=K:V, marker, and for noncurrent versions
 // since=T and rank=N. Times are days in January 2030, such as 5 or 5T12:00.
-func TestLifecycleRulesDecideAsTheFilesSay(t *testing.T) {
+func TestLifecycleRulesMatchTestdata(t *testing.T) {
 	datadriven.Walk(t, "testdata/lifecycle", func(t *testing.T, path string) {
 		var config *bucketconfig.Lifecycle
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {

@@ -52,7 +52,7 @@ func TestLifecycleValidate(t *testing.T) {
 			NoncurrentTransitions: []bucketconfig.NoncurrentTransition{{Days: 2, Class: "GLACIER"}, {Days: 4, Class: "DEEP_ARCHIVE"}}}, ""},
 	} {
 		if err := (&bucketconfig.Lifecycle{Rules: []bucketconfig.LifecycleRule{c.rule}}).Validate(""); errs.ReasonOf(err) != c.want {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Validate = %v, want reason %q", name, err, c.want)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestNotificationsValidate(t *testing.T) {
 		"distinct events": {[]bucketconfig.NotificationTarget{a, target("b", "a/", "s3:ObjectRemoved:*")}, ""},
 	} {
 		if err := (&bucketconfig.Notifications{Targets: c.targets}).Validate(); errs.ReasonOf(err) != c.want {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Validate = %v, want reason %q", name, err, c.want)
 		}
 	}
 }

@@ -31,7 +31,7 @@ type ReplicationRule struct {
 	Class    string  `json:",omitempty"`
 	Markers  *bool   `json:",omitempty"` // replicate delete markers
 	KMS      bool    `json:",omitempty"` // replicate objects with SSE-KMS
-	KMSKey   string  `json:",omitempty"` // key for the replicas of those; old rules may have none
+	KMSKey   string  `json:",omitempty"` // KMS key for the replicas of objects with SSE-KMS; old rules may have none
 	Remote   bool    `json:",omitempty"` // the destination is in another store
 	Owner    string  `json:",omitempty"` // account that owned the destination in this store when the rule was put
 }

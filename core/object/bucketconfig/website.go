@@ -5,7 +5,7 @@ const MaxRoutingRules = 50
 
 // Website is the website configuration of a bucket.
 type Website struct {
-	Index       string        `json:",omitempty"` // index document: suffix that is appended to keys of folders
+	Index       string        `json:",omitempty"` // index document: suffix that is appended to keys that name a directory
 	Error       string        `json:",omitempty"` // key of the error document
 	RedirectAll *Redirect     `json:",omitempty"`
 	Rules       []RoutingRule `json:",omitempty"`
@@ -16,7 +16,7 @@ type RoutingRule struct {
 	Conditional bool     `json:",omitempty"`
 	Prefix      *string  `json:",omitempty"` // the key must begin with it
 	Status      string   `json:",omitempty"` // HTTP status that the response would have
-	Redirect    Redirect // where to
+	Redirect    Redirect // the target of the redirect
 }
 
 // Redirect is the target of a redirect. Fields that are not set are taken from the request.

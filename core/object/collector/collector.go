@@ -1,7 +1,7 @@
 // Package collector tells storage/repair which blobs of objects it may delete and which it must keep.
 //
-// It guarantees that a blob is not given up while a record refers to it, before the grace period of its version has
-// ended, or while a request on any node holds a blob lease on it.
+// It guarantees that a blob is not offered for deletion while a record refers to it, before the grace period of its
+// version has ended, or while a request on any node holds a blob lease on it.
 //
 // It needs the rows of the index shards and the blob leases. It may not know bucket names, principals or requests, and
 // it deletes no blob itself.

@@ -10,13 +10,14 @@ import (
 	"github.com/aureole-cloud/aureole/core/object/bucketconfig"
 )
 
-// A replication configuration acts with the permissions of its role, as they are when a version is replicated. Those of
-// earlier versions of the server, whose role was only a name, act with the permissions of the principal that put them.
-// A role that is made later does not change this, because nobody was asked whether it may be passed.
+// A replication configuration acts with the permissions that its role has when a version is replicated. Configurations
+// stored by earlier versions of the server, whose role was only a name, act with the permissions of the principal that
+// put them. Creating the role later does not change this, because iam:PassRole was never checked for it.
 
 const replicationService = "s3.amazonaws.com"
 
-// passRole checks that a principal may pass the role of a new configuration. As at Amazon, the role may be made later.
+// passRole checks that a principal may pass the role of a new configuration. As at Amazon, the role may be created
+// later.
 func (w *Worker) passRole(ctx context.Context, who iam.Principal, b *Bucket, arn string) error {
 	if account, _ := iam.SplitARN(arn); account == b.Owner.AccountID { // no other role is ever assumed
 		if err := w.cfg.IAM.PassRole(ctx, who, arn, replicationService, map[string][]string{"iam:associatedresourcearn": {arnPrefix + b.Name}}); err != nil {
@@ -60,8 +61,8 @@ const arnPrefix = "arn:aws:s3:::"
 // something, and the first one does it.
 //
 // Old configurations do not name the principal that put them. They use the permissions of the root user of the bucket's
-// account. But then all users that may put a configuration must have the permission, too, so that nobody gains any by
-// it.
+// account. Every user who may put a configuration must then also have the permission, so that no user gains permissions
+// through replication.
 func (w *Worker) principals(ctx context.Context, b *Bucket, conf *StoredConfig) ([]iam.Principal, error) {
 	if conf.ByRole {
 		p, err := w.assumeRole(ctx, b, conf.Role)

@@ -64,7 +64,7 @@ type Bucket struct {
 	HasPolicy bool
 	Config    *StoredConfig // nil if the bucket has none
 
-	// Authorize returns nil if a principal has an access to this bucket.
+	// Authorize returns nil if a principal is allowed an Access to this bucket.
 	Authorize func(ctx context.Context, who *iam.Principal, a Access) error
 }
 

@@ -41,7 +41,7 @@ func ParseVersionID(s string) (VersionID, bool) {
 	if _, err := hex.Decode(id[:], []byte(s)); err != nil {
 		return id, false
 	}
-	// Every ID has only one spelling. In upper case it is another one, which does not exist.
+	// Every ID has only one spelling. The upper-case spelling is a different ID, which does not exist.
 	return id, id.String() == s && !id.IsZero()
 }
 
