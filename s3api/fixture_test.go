@@ -101,15 +101,15 @@ func (e *events) waitFor(t testing.TB, id string) awshttp.Event {
 	}
 }
 
-// note stores which results the operations returned; see harness.NoteAnswers.
+// note stores which results the operations returned; see harness.RecordResponses.
 func (e *events) note(t testing.TB) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	responses := map[harness.Answer]bool{}
+	responses := map[harness.Response]bool{}
 	for _, ev := range e.list {
-		responses[harness.Answer{Operation: ev.Operation, Code: ev.Code}] = true
+		responses[harness.Response{Operation: ev.Operation, Code: ev.Code}] = true
 	}
-	harness.NoteAnswers(t, responses)
+	harness.RecordResponses(t, responses)
 }
 
 type option func(*s3api.Config)

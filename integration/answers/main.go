@@ -69,7 +69,7 @@ func check(file, dir string) (missing []string, held int, err error) {
 			if by == "" {
 				tests = append(or, bySteps)
 			}
-			if slices.ContainsFunc(tests, func(test string) bool { return answered[test][harness.Answer{Operation: operation, Code: code}] }) {
+			if slices.ContainsFunc(tests, func(test string) bool { return answered[test][harness.Response{Operation: operation, Code: code}] }) {
 				held++
 				return
 			}
@@ -87,8 +87,8 @@ func check(file, dir string) (missing []string, held int, err error) {
 }
 
 // read collects the answers by test.
-func read(dir string) (map[string]map[harness.Answer]bool, error) {
-	answered := map[string]map[harness.Answer]bool{}
+func read(dir string) (map[string]map[harness.Response]bool, error) {
+	answered := map[string]map[harness.Response]bool{}
 	lines := 0
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -104,9 +104,9 @@ func read(dir string) (map[string]map[harness.Answer]bool, error) {
 				return fmt.Errorf("%s: %q is no answer", path, line)
 			}
 			if answered[f[0]] == nil {
-				answered[f[0]] = map[harness.Answer]bool{}
+				answered[f[0]] = map[harness.Response]bool{}
 			}
-			answered[f[0]][harness.Answer{Operation: f[1], Code: f[2]}] = true
+			answered[f[0]][harness.Response{Operation: f[1], Code: f[2]}] = true
 			lines++
 		}
 		return nil

@@ -27,9 +27,9 @@ const packages = "systemd-sysv,udev,dbus,ifupdown,isc-dhcp-client,iproute2,cloud
 // version of the image's recipe: another one makes another image.
 const version = "2"
 
-// patience is how long the guest may take: 80 s on a quiet machine without KVM, several times that on one that runs
+// bootTimeout is how long the guest may take: 80 s on a quiet machine without KVM, several times that on one that runs
 // all other tests too.
-const patience = 8 * time.Minute
+const bootTimeout = 8 * time.Minute
 
 const (
 	rootStart = 2 << 20
@@ -38,7 +38,7 @@ const (
 
 // debianDisk returns the path of a disk with Debian and the given packages. It is cached under its name.
 func debianDisk(t *testing.T, name, packages string) string {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*bootTimeout)
 	defer cancel()
 	cache, err := testutil.Cache()
 	if err != nil {
@@ -82,8 +82,8 @@ func startWithDebian(t *testing.T, disk string, flags ...string) (*harness.Serve
 	return s, strings.TrimSpace(out), aws
 }
 
-// TestDebian shows that the Ec2 datasource of an unmodified cloud-init works.
-func TestDebian(t *testing.T) {
+// TestUnmodifiedCloudInitConfiguresDebian shows that the Ec2 datasource of an unmodified cloud-init works.
+func TestUnmodifiedCloudInitConfiguresDebian(t *testing.T) {
 	_, ami, cli := startWithDebian(t, debianDisk(t, "debian", packages))
 	aws := func(args ...string) string { return cli("ec2", args...) }
 	aws("create-key-pair", "--key-name", "theirs", "--key-type", "ed25519", "--query", "KeyName")
@@ -105,8 +105,8 @@ func TestDebian(t *testing.T) {
 		if strings.Contains(console, " finished at ") && strings.Contains(console, "RESULT end") {
 			break
 		}
-		if time.Since(begin) > patience {
-			t.Fatalf("cloud-init has not finished after %v:\n%s", patience, console)
+		if time.Since(begin) > bootTimeout {
+			t.Fatalf("cloud-init has not finished after %v:\n%s", bootTimeout, console)
 		}
 		time.Sleep(2 * time.Second)
 	}

@@ -69,7 +69,7 @@ func TestInstanceRole(t *testing.T) {
 		aws("ec2", "wait", "instance-terminated", "--instance-ids", id)
 	}()
 	console := ""
-	for begin := time.Now(); !strings.Contains(console, "RESULT end") && time.Since(begin) < 2*patience; {
+	for begin := time.Now(); !strings.Contains(console, "RESULT end") && time.Since(begin) < 2*bootTimeout; {
 		time.Sleep(15 * time.Second)
 		console = aws("ec2", "get-console-output", "--instance-id", id, "--latest", "--query", "Output")
 	}

@@ -29,7 +29,7 @@ const warmScript = `#!/bin/sh
 `
 
 // With the two files of docs/warm-guest, Debian can be warmed, and cloud-init makes each copy an instance of its own.
-func TestWarmDebian(t *testing.T) {
+func TestWarmDebianInstancesAreDistinct(t *testing.T) {
 	disk, commands := filepath.Join(t.TempDir(), "disk"), filepath.Join(t.TempDir(), "commands")
 	for _, err := range []error{
 		os.WriteFile(commands, []byte(addWarmGuest), 0o600),
@@ -57,7 +57,7 @@ func TestWarmDebian(t *testing.T) {
 	own := map[string]bool{}
 	for _, id := range copies {
 		console := ""
-		for !strings.Contains(console, "RESULT end") && time.Since(began) < patience {
+		for !strings.Contains(console, "RESULT end") && time.Since(began) < bootTimeout {
 			time.Sleep(5 * time.Second)
 			console = aws("ec2", "get-console-output", "--instance-id", id, "--latest", "--query", "Output")
 		}

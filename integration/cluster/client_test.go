@@ -54,9 +54,9 @@ func register() porcupine.Model {
 
 // history is what all clients have seen.
 type history struct {
-	t                                 *testing.T
-	clock, answered, written, unknown atomic.Int64
-	operations                        int // that were judged
+	t                                  *testing.T
+	clock, responses, written, unknown atomic.Int64
+	operations                         int // that were judged
 
 	mu        sync.Mutex
 	byKey     map[string][]porcupine.Operation
@@ -65,7 +65,7 @@ type history struct {
 }
 
 // newHistory makes the buckets.
-func newHistory(t *testing.T, m *member) *history {
+func newHistory(t *testing.T, m *node) *history {
 	for i := range buckets {
 		m.want(200, wire.Request{Method: "PUT", Path: fmt.Sprint("/bucket", i)})
 	}
@@ -97,7 +97,7 @@ type client struct {
 	seen map[string]string
 }
 
-func (h *history) client(m *member) *client {
+func (h *history) client(m *node) *client {
 	return &client{h, wire.Client{Target: m.target()}, map[string]string{}}
 }
 
@@ -123,7 +123,7 @@ func (c *client) run(ctx context.Context, round int) {
 }
 
 // send returns nil if the request has no result. undone says that it is known to have changed nothing.
-func (c *client) send(r wire.Request) (reply *wire.Reply, undone bool) {
+func (c *client) send(r wire.Request) (reply *wire.Reply, notApplied bool) {
 	reply, err := c.http.Do(&r)
 	code := ""
 	if err == nil && (reply.Status >= 300 || r.Method == "POST") {
@@ -145,7 +145,7 @@ func (c *client) send(r wire.Request) (reply *wire.Reply, undone bool) {
 	if code != "" {
 		reply.Status = max(reply.Status, 400) // a slow completion has its error in the body
 	}
-	c.answered.Add(1)
+	c.responses.Add(1)
 	return reply, false
 }
 
@@ -228,8 +228,8 @@ func (c *client) put(path string, conditional, multipart bool) {
 
 func (c *client) write(r wire.Request, a access) {
 	call := c.clock.Add(1)
-	reply, undone := c.send(r)
-	if undone {
+	reply, notApplied := c.send(r)
+	if notApplied {
 		return
 	}
 	a.write, a.unknown, a.refused = true, reply == nil, reply != nil && reply.Status >= 300
@@ -246,8 +246,8 @@ func (c *client) write(r wire.Request, a access) {
 	}
 }
 
-// judge reads every key and every acknowledged version once more, and checks the history of each key.
-func (h *history) judge(m *member) {
+// verify reads every key and every acknowledged version once more, and checks the history of each key.
+func (h *history) verify(m *node) {
 	for version, etag := range h.versions {
 		if got := h.etagOf(version[0], m.want(200, wire.Request{Method: "GET", Path: version[0], Query: "versionId=" + version[1]})); got != etag {
 			h.t.Errorf("version %v has the ETag %s, want %s", version, got, etag)
@@ -256,7 +256,7 @@ func (h *history) judge(m *member) {
 	for path := range h.byKey {
 		h.add(path, h.clock.Add(1), access{value: h.etagOf(path, do(h.t, m.target(), wire.Request{Method: "GET", Path: path}))})
 		h.operations += len(h.byKey[path])
-		if res := porcupine.CheckOperationsTimeout(register(), h.byKey[path], patience); res != porcupine.Ok {
+		if res := porcupine.CheckOperationsTimeout(register(), h.byKey[path], waitTimeout); res != porcupine.Ok {
 			h.t.Fatalf("the history of %s is %v: %+v", path, res, h.byKey[path])
 		}
 	}

@@ -20,17 +20,17 @@ func refused(t *testing.T, err error, want string) {
 }
 
 // A compute-only member answers requests and commands, stores nothing, and outlives all members that it has known at first.
-func TestComputeOnlyMember(t *testing.T) {
+func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	t.Parallel()
-	refused(t, machine(t).serve("--compute-only"), "give --join too")
+	refused(t, newNode(t).serve("--compute-only"), "give --join too")
 	a := alone(t)
 	a.fill(0, 7)
 	m := a.add("--compute-only")
 	m.fill(7, 14)
 	m.check(14)
-	for _, s := range m.settle().Members {
+	for _, s := range m.settle().Nodes {
 		if stores := s.Votes > 0 || s.Blobs > 0; stores != (s.Name == a.name) {
-			t.Errorf("member %+v", s)
+			t.Errorf("node %+v", s)
 		}
 	}
 	if status := m.cli("cluster", "status"); !strings.Contains(status, "One node has all data") {
@@ -57,7 +57,7 @@ func TestComputeOnlyMember(t *testing.T) {
 	m.Kill()
 	_, err = m.CLI("cluster", "recover", "--accept-loss")
 	refused(t, err, "has no records")
-	_, err = b.ClusterWhen(patience, func(s harness.Cluster) bool { return s.Tolerates == 1 && s.PendingCopies == 0 && s.PendingVotes == 0 })
+	_, err = b.ClusterWhen(waitTimeout, func(s harness.Cluster) bool { return s.Tolerates == 1 && s.PendingCopies == 0 && s.PendingVotes == 0 })
 	testutil.Must(t, err) // although it is away
 	b.Kill()
 	testutil.Must(t, m.Start())

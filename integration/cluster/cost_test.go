@@ -30,12 +30,12 @@ var (
 )
 
 // load sends n requests by some clients, which are spread over the members.
-func load(b *testing.B, members []*member, clients, n int, request func(i int) wire.Request) {
+func load(b *testing.B, nodes []*node, clients, n int, request func(i int) wire.Request) {
 	var next atomic.Int64
 	var all sync.WaitGroup
 	for c := range clients {
 		all.Go(func() {
-			client := wire.Client{Target: members[c%len(members)].target()}
+			client := wire.Client{Target: nodes[c%len(nodes)].target()}
 			defer client.Close()
 			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
 				r := request(i)
@@ -64,8 +64,8 @@ func unsigned(request func(int) wire.Request) func(int) wire.Request {
 	}
 }
 
-func usage(b *testing.B, members []*member) (sum harness.Usage) {
-	for _, m := range members {
+func usage(b *testing.B, nodes []*node) (sum harness.Usage) {
+	for _, m := range nodes {
 		u, err := m.Usage()
 		testutil.Must(b, err)
 		var cpu unix.Timespec // u.CPU has steps of 10 ms; this is the clock of clock_getcpuclockid(3)
@@ -80,18 +80,18 @@ func usage(b *testing.B, members []*member) (sum harness.Usage) {
 // all clients on one member after the other, and spread over three unrelated servers.
 func BenchmarkCost(b *testing.B) {
 	x, y, z := three(b)
-	sides := [][]*member{{alone(b)}, {x, y, z}, {alone(b), alone(b), alone(b)}}
+	sides := [][]*node{{alone(b)}, {x, y, z}, {alone(b), alone(b), alone(b)}}
 	small, large := onKeys("PUT", 10_000, harness.Bytes(1, 4<<10)), onKeys("PUT", 2, harness.Bytes(1, 64<<20))
 	b.Run("idle", func(b *testing.B) {
 		time.Sleep(3 * time.Second)
 		before := usage(b, sides[1])
 		time.Sleep(10 * time.Second)
 		idle := usage(b, sides[1])
-		b.Logf("idle member: %.1f %% of a core, %d MiB", (idle.CPU-before.CPU).Seconds()*10/3, idle.RSS/3>>20)
+		b.Logf("idle node: %.1f %% of a core, %d MiB", (idle.CPU-before.CPU).Seconds()*10/3, idle.RSS/3>>20)
 	})
-	for _, m := range append([]*member{sides[0][0], x}, sides[2]...) {
+	for _, m := range append([]*node{sides[0][0], x}, sides[2]...) {
 		m.fill(0, 0)
-		load(b, []*member{m}, 33, 1000, small)
+		load(b, []*node{m}, 33, 1000, small)
 	}
 	for _, row := range []struct {
 		name               string
@@ -109,7 +109,7 @@ func BenchmarkCost(b *testing.B) {
 			n, writes := row.n, row.request(0).Method == "PUT"
 			took := map[string][]time.Duration{}
 			for round := range row.rounds {
-				measure := func(name string, asked, counted []*member) {
+				measure := func(name string, asked, counted []*node) {
 					before := usage(b, counted)
 					load(b, asked, row.clients, n, func(i int) wire.Request { return row.request(round*n + i) })
 					if writes {
@@ -118,9 +118,9 @@ func BenchmarkCost(b *testing.B) {
 					took[name] = append(took[name], (usage(b, counted).CPU-before.CPU)/time.Duration(n))
 				}
 				measure("alone", sides[0], sides[0])
-				measure("three members", sides[1], sides[1])
+				measure("three nodes", sides[1], sides[1])
 				if !writes {
-					measure("three members, asked in turn", sides[1][round%3:][:1], sides[1])
+					measure("three nodes, asked in turn", sides[1][round%3:][:1], sides[1])
 					measure("three unrelated servers", sides[2], sides[2])
 				}
 			}
@@ -149,7 +149,7 @@ func contentOf(i int, all []byte) []byte {
 
 // foreground returns the times of requests until during returns. One client that pauses, and so leaves the cores idle, takes
 // turns with twelve that do not. Every tenth request replaces an object.
-func foreground(b *testing.B, members []*member, content []byte, during func()) map[string][]time.Duration {
+func foreground(b *testing.B, nodes []*node, content []byte, during func()) map[string][]time.Duration {
 	var done atomic.Bool
 	var mu sync.Mutex
 	var all sync.WaitGroup
@@ -159,7 +159,7 @@ func foreground(b *testing.B, members []*member, content []byte, during func()) 
 	for c := range 12 {
 		all.Go(func() {
 			var clients []*wire.Client
-			for _, m := range members {
+			for _, m := range nodes {
 				clients = append(clients, &wire.Client{Target: m.target()})
 				defer clients[len(clients)-1].Close()
 			}
@@ -197,7 +197,7 @@ func foreground(b *testing.B, members []*member, content []byte, during func()) 
 func BenchmarkJoin(b *testing.B) {
 	b.Setenv("AUREOLE_INLINE_LIMIT", "512")
 	x, y, z := three(b)
-	old := []*member{x, y, z}
+	old := []*node{x, y, z}
 	x.fill(0, 0)
 	content := harness.Bytes(1, 1000)
 	load(b, old, 120, *objects, unsigned(func(i int) wire.Request {
@@ -205,7 +205,7 @@ func BenchmarkJoin(b *testing.B) {
 	}))
 	b.Logf("filled after %v", b.Elapsed())
 	time.Sleep(3 * time.Second) // until the figures of all devices are new
-	b.Logf("before the join: %+v", x.settle().Members)
+	b.Logf("before the join: %+v", x.settle().Nodes)
 	copied := func() (sum float64) {
 		for _, m := range old {
 			n, _, err := m.SumMetric("aureole_repair_replicated_blobs_total")
@@ -235,7 +235,7 @@ func BenchmarkJoin(b *testing.B) {
 			kind, p99(quiet[kind]), p99(moving[kind]), len(moving[kind]), float64(p99(moving[kind]))/float64(p99(quiet[kind])))
 	}
 	time.Sleep(3 * time.Second)
-	b.Logf("after the join: %+v", x.settle().Members)
+	b.Logf("after the join: %+v", x.settle().Nodes)
 	stop()
 	load(b, old, 99, *objects, onKeys("GET", *objects, nil))
 }

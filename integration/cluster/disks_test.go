@@ -15,8 +15,8 @@ import (
 
 // One machine loses its three disks one after the other while it is written to, beginning with the first, and gets a new one
 // each time. No request is repeated.
-func TestEveryDiskOfOneMachineIsLost(t *testing.T) {
-	m := &member{t: t, Server: harness.Start(t, harness.Options{Devices: 3, Args: []string{"--default-encryption", "AES256"}})}
+func TestNodeSurvivesLosingEachDisk(t *testing.T) {
+	m := &node{t: t, Server: harness.Start(t, harness.Options{Devices: 3, Args: []string{"--default-encryption", "AES256"}})}
 	m.fill(0, 14)
 	n := 14
 	for device := 1; device <= 3; device++ {
@@ -37,7 +37,7 @@ func TestEveryDiskOfOneMachineIsLost(t *testing.T) {
 		testutil.Must(t, m.Start())
 		m.cli("ring", "fail", fmt.Sprint(device))
 		m.cli("ring", "remove", fmt.Sprint(device))
-		_, err := m.RingWhen(patience, func(r harness.Ring) bool { return r.PendingMoves == 0 && r.PendingCopies == 0 })
+		_, err := m.RingWhen(waitTimeout, func(r harness.Ring) bool { return r.PendingMoves == 0 && r.PendingCopies == 0 })
 		testutil.Must(t, err)
 	}
 	t.Setenv("AUREOLE_BACKUP_PASSPHRASE", "correct horse battery")
@@ -55,8 +55,8 @@ func TestEveryDiskOfOneMachineIsLost(t *testing.T) {
 	m.check(n)
 }
 
-func TestMachineWithThreeDisksGrows(t *testing.T) {
-	a := machine(t)
+func TestNodeWithThreeDisksGrowsIntoACluster(t *testing.T) {
+	a := newNode(t)
 	a.opts.Devices = 3
 	testutil.Must(t, a.serve())
 	a.fill(0, 14)
@@ -71,6 +71,6 @@ func TestMachineWithThreeDisksGrows(t *testing.T) {
 	testutil.Must(t, a.Start())
 	a.check(21)
 	if _, err := os.Stat(a.Data[1] + "/store"); err == nil {
-		t.Error("a member keeps a second copy of the store")
+		t.Error("a node keeps a second copy of the store")
 	}
 }

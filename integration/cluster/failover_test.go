@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-var kills = flag.Int("faults.kills", 1, "members that TestFailover kills")
+var kills = flag.Int("faults.kills", 1, "nodes that TestFailover kills")
 
 // TestFailover kills the leader of the control shard, which every request needs, and of a third of the others. It logs how
 // long the next read and the next write take.
@@ -23,7 +23,7 @@ func TestFailover(t *testing.T) {
 	a.fill(0, 1)
 	var reads, writes []time.Duration
 	for range *kills {
-		_, err := b.ClusterWhen(patience, func(s harness.Cluster) bool { return s.Members[0].Coordinator })
+		_, err := b.ClusterWhen(waitTimeout, func(s harness.Cluster) bool { return s.Nodes[0].Coordinator })
 		testutil.Must(t, err)
 		time.Sleep(200*time.Millisecond + rand.N(200*time.Millisecond))
 		a.Kill()

@@ -34,17 +34,17 @@ var (
 // A fault strikes all[0], or all. It calls last while it lasts.
 type fault struct {
 	name string
-	run  func(t *testing.T, all []*member, last func())
+	run  func(t *testing.T, all []*node, last func())
 }
 
 func faults() []fault {
 	return []fault{
-		{"kill -9", func(t *testing.T, all []*member, last func()) {
+		{"kill -9", func(t *testing.T, all []*node, last func()) {
 			all[0].Kill()
 			last()
 			testutil.Must(t, all[0].Launch())
 		}},
-		{"kill -9 of all", func(t *testing.T, all []*member, _ func()) {
+		{"kill -9 of all", func(t *testing.T, all []*node, _ func()) {
 			for _, m := range all {
 				testutil.Must(t, m.Signal(syscall.SIGSTOP))
 			}
@@ -53,23 +53,23 @@ func faults() []fault {
 				testutil.Must(t, m.Launch())
 			}
 		}},
-		{"restart", func(t *testing.T, all []*member, _ func()) {
+		{"restart", func(t *testing.T, all []*node, _ func()) {
 			testutil.Must(t, all[0].Stop(t.Context()))
 			testutil.Must(t, all[0].Launch())
 		}},
-		{"frozen", func(t *testing.T, all []*member, last func()) {
+		{"frozen", func(t *testing.T, all []*node, last func()) {
 			testutil.Must(t, all[0].Signal(syscall.SIGSTOP))
 			last()
 			testutil.Must(t, all[0].Signal(syscall.SIGCONT))
 		}},
-		{"full disk", func(t *testing.T, all []*member, last func()) {
+		{"full disk", func(t *testing.T, all []*node, last func()) {
 			free := all[0].fillDisk()
 			last()
 			free()
 			all[0].Kill() // a device whose index could not be written needs a restart
 			testutil.Must(t, all[0].Launch())
 		}},
-		{"machine lost and replaced", func(t *testing.T, all []*member, _ func()) {
+		{"node lost and replaced", func(t *testing.T, all []*node, _ func()) {
 			all[0].Kill()
 			sh(t, `rm -rf "$1"/*`, all[0].disk)
 			all[1].removeLost(all[0])
@@ -81,40 +81,40 @@ func faults() []fault {
 
 func networkFaults() []fault {
 	return []fault{
-		{"alone", func(_ *testing.T, all []*member, last func()) { split(all[:1], all[1:]); last() }},
-		{"one way of one link", func(_ *testing.T, all []*member, last func()) { all[0].deafen(all[1]); last() }},
-		{"flapping", func(_ *testing.T, all []*member, _ func()) {
+		{"alone", func(_ *testing.T, all []*node, last func()) { split(all[:1], all[1:]); last() }},
+		{"one way of one link", func(_ *testing.T, all []*node, last func()) { all[0].dropPacketsFrom(all[1]); last() }},
+		{"flapping", func(_ *testing.T, all []*node, _ func()) {
 			for _, m := range all {
-				m.deafen(all...)
+				m.dropPacketsFrom(all...)
 				time.Sleep(700 * time.Millisecond)
-				m.deafen()
+				m.dropPacketsFrom()
 			}
 		}},
 	}
 }
 
-func split(these, those []*member) {
+func split(these, those []*node) {
 	for _, m := range these {
-		m.deafen(those...)
+		m.dropPacketsFrom(those...)
 	}
 	for _, m := range those {
-		m.deafen(these...)
+		m.dropPacketsFrom(these...)
 	}
 }
 
-func heal(all []*member) { split(all, nil) }
+func heal(all []*node) { split(all, nil) }
 
 // nemesis chooses faults and their victims, and counts them.
 type nemesis struct {
 	*rand.Rand
-	t      *testing.T
-	kinds  []fault // of the rounds
-	beside []fault // that overlap with those
-	struck map[string]int
+	t        *testing.T
+	kinds    []fault // of the rounds
+	beside   []fault // that overlap with those
+	injected map[string]int
 }
 
 func newNemesis(t *testing.T, seed uint64) *nemesis {
-	n := &nemesis{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kinds: faults(), beside: networkFaults(), struck: map[string]int{}}
+	n := &nemesis{Rand: rand.New(rand.NewPCG(seed, 0)), t: t, kinds: faults(), beside: networkFaults(), injected: map[string]int{}}
 	if *more {
 		n.kinds, n.beside = append(n.kinds, moreFaults()...), append(n.beside, moreOverlapping()...)
 	}
@@ -128,10 +128,10 @@ func newNemesis(t *testing.T, seed uint64) *nemesis {
 	return n
 }
 
-func (n *nemesis) strike(f fault, all []*member, last func()) {
+func (n *nemesis) strike(f fault, all []*node, last func()) {
 	n.Shuffle(len(all), reflect.Swapper(all))
 	n.t.Logf("%s %s: %s", time.Now().Format("15:04:05.000"), f.name, all[0].name)
-	n.struck[f.name]++
+	n.injected[f.name]++
 	f.run(n.t, all, last)
 	heal(all)
 }
@@ -140,7 +140,7 @@ func (n *nemesis) sleep(least, most time.Duration) {
 	time.Sleep(least + time.Duration(n.Int64N(int64(most-least))))
 }
 
-func (n *nemesis) round(round int, all []*member) {
+func (n *nemesis) round(round int, all []*node) {
 	if round%len(n.kinds) == 0 {
 		n.Shuffle(len(n.kinds), reflect.Swapper(n.kinds))
 	}
@@ -180,8 +180,8 @@ func runHistory(t *testing.T, n *nemesis) {
 	if *more {
 		image = a.importImage()
 	}
-	h, all := newHistory(t, a), []*member{a, b, c}
-	computeOnly := a.add("--compute-only") // no fault strikes it, but all strike the members that it uses
+	h, all := newHistory(t, a), []*node{a, b, c}
+	computeOnly := a.add("--compute-only") // no fault strikes it, but all strike the nodes that it uses
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	for round := 0; round < *rounds && !t.Failed(); round++ {
@@ -211,12 +211,12 @@ func runHistory(t *testing.T, n *nemesis) {
 		completeAfter(t, all[0], all[1])
 	}
 	all[0].Kill() // so it is not enough that one member has everything
-	h.judge(all[1])
+	h.verify(all[1])
 	if *more {
-		h.judgeInstances(all[1])
+		h.verifyInstances(all[1])
 	}
-	t.Logf("%d requests answered, %d writes acknowledged, %d with an unknown outcome, %d operations judged, %d versions; faults: %v",
-		h.answered.Load(), h.written.Load(), h.unknown.Load(), h.operations, len(h.versions), n.struck)
+	t.Logf("%d responses, %d writes acknowledged, %d with an unknown outcome, %d operations verified, %d versions; faults: %v",
+		h.responses.Load(), h.written.Load(), h.unknown.Load(), h.operations, len(h.versions), n.injected)
 	if len(h.versions) == 0 {
 		t.Error("no version was written")
 	}
@@ -233,7 +233,7 @@ func TestUpgrade(t *testing.T) {
 	}
 	t.Setenv(binary, before)
 	a, b, c := three(t)
-	h, all := newHistory(t, a), []*member{a, b, c}
+	h, all := newHistory(t, a), []*node{a, b, c}
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	for round, version := range []string{this, this, this, before} {
@@ -249,7 +249,7 @@ func TestUpgrade(t *testing.T) {
 			}
 		}
 		if round == 3 {
-			_, err := all[1].ClusterWhen(patience, func(c harness.Cluster) bool { return c.ClusterVersion > 1 })
+			_, err := all[1].ClusterWhen(waitTimeout, func(c harness.Cluster) bool { return c.ClusterVersion > 1 })
 			if err != nil {
 				t.Errorf("after all nodes were upgraded the cluster version has not risen: %v", err)
 			}
@@ -263,6 +263,6 @@ func TestUpgrade(t *testing.T) {
 		clients.Wait()
 		all = append(all[1:], all[0])
 	}
-	h.judge(a)
-	t.Logf("%d requests answered, %d writes with an unknown outcome", h.answered.Load(), h.unknown.Load())
+	h.verify(a)
+	t.Logf("%d responses, %d writes with an unknown outcome", h.responses.Load(), h.unknown.Load())
 }

@@ -37,7 +37,7 @@ func useShiftedClocks(t *testing.T) {
 }
 
 // jumpClocks sets the clocks as far apart as signatures allow. They stay so.
-func jumpClocks(all []*member) {
+func jumpClocks(all []*node) {
 	for i, m := range all {
 		m.clocks.Wall = []int64{600, -600, 0}[i] + rand.Int64N(100)
 		m.setClocks()
@@ -46,17 +46,17 @@ func jumpClocks(all []*member) {
 
 func moreOverlapping() []fault {
 	return []fault{
-		{"clocks jump", func(_ *testing.T, all []*member, last func()) { jumpClocks(all); last() }},
-		{"one link", func(_ *testing.T, all []*member, last func()) { split(all[:1], all[1:2]); last() }},
-		{"deaf", func(_ *testing.T, all []*member, last func()) { all[0].deafen(all[1:]...); last() }},
+		{"clocks jump", func(_ *testing.T, all []*node, last func()) { jumpClocks(all); last() }},
+		{"one link", func(_ *testing.T, all []*node, last func()) { split(all[:1], all[1:2]); last() }},
+		{"deaf", func(_ *testing.T, all []*node, last func()) { all[0].dropPacketsFrom(all[1:]...); last() }},
 	}
 }
 
 func moreFaults() []fault {
 	return []fault{
-		{"join, halves and drain", func(t *testing.T, all []*member, _ func()) {
+		{"join, halves and drain", func(t *testing.T, all []*node, _ func()) {
 			old, fresh := all[0], all[1].add()
-			split(all[1:], []*member{old, fresh})
+			split(all[1:], []*node{old, fresh})
 			time.Sleep(time.Second)
 			all[0] = fresh
 			heal(append(all, old))
@@ -69,7 +69,7 @@ func moreFaults() []fault {
 		{"suspended and set back", suspend(10)},
 		{"slow disk", slowSyncs(300 * time.Millisecond)},
 		{"hanging disk", slowSyncs(4 * time.Second)},
-		{"older copy", func(t *testing.T, all []*member, last func()) {
+		{"older copy", func(t *testing.T, all []*node, last func()) {
 			m := all[0]
 			m.Kill()
 			sh(t, `cp -a "$1" "$1.older"`, m.disk)
@@ -84,8 +84,8 @@ func moreFaults() []fault {
 }
 
 // suspend stops a member and its monotonic clock. When it goes on, its wall clock is set back by some seconds.
-func suspend(back int64) func(*testing.T, []*member, func()) {
-	return func(t *testing.T, all []*member, _ func()) {
+func suspend(back int64) func(*testing.T, []*node, func()) {
+	return func(t *testing.T, all []*node, _ func()) {
 		testutil.Must(t, all[0].Signal(syscall.SIGSTOP))
 		sh(t, `while grep -h ^State /proc/$1/task/*/status | grep -qv stopped; do :; done`, fmt.Sprint(all[0].PID()))
 		time.Sleep(3 * time.Second)
@@ -96,8 +96,8 @@ func suspend(back int64) func(*testing.T, []*member, func()) {
 	}
 }
 
-func slowSyncs(by time.Duration) func(*testing.T, []*member, func()) {
-	return func(t *testing.T, all []*member, last func()) {
+func slowSyncs(by time.Duration) func(*testing.T, []*node, func()) {
+	return func(t *testing.T, all []*node, last func()) {
 		log := t.TempDir() + "/syncs"
 		strace := exec.Command("strace", "-f", "-o", log, "-p", fmt.Sprint(all[0].PID()),
 			"-e", "trace=fsync,fdatasync", "-e", fmt.Sprint("inject=fsync,fdatasync:delay_enter=", by.Microseconds()))
@@ -109,7 +109,7 @@ func slowSyncs(by time.Duration) func(*testing.T, []*member, func()) {
 }
 
 // completeAfter replaces an object from a member whose clock is ahead by a conditional upload through another.
-func completeAfter(t *testing.T, ahead, behind *member) {
+func completeAfter(t *testing.T, ahead, behind *node) {
 	path := fmt.Sprint("/bucket1/clock", time.Now().UnixNano())
 	etag := ahead.want(200, wire.Request{Method: "PUT", Path: path}).Header.Get("ETag")
 	modified, err := time.Parse(time.RFC1123, behind.want(200, wire.Request{Method: "HEAD", Path: path}).Header.Get("Last-Modified"))
@@ -127,7 +127,7 @@ func completeAfter(t *testing.T, ahead, behind *member) {
 	behind.want(200, r)
 }
 
-func (m *member) importImage() string {
+func (m *node) importImage() string {
 	name := m.t.TempDir() + "/disk.raw"
 	testutil.Must(m.t, os.WriteFile(name, make([]byte, 1<<20), 0o600))
 	return strings.TrimSpace(m.cli("image", "import", name, "--name", "empty"))
@@ -157,28 +157,28 @@ func (h *history) launch(ctx context.Context, to wire.Target, image string, roun
 		if err != nil || reply.Status == 503 || bytes.Contains(reply.Body, []byte("no space left")) { // EC2 has 500 for a lack of capacity
 			continue
 		}
-		var answer struct {
+		var response struct {
 			Instance instance `xml:"instancesSet>item"`
 		}
-		if reply.Status != 200 || xml.Unmarshal(reply.Body, &answer) != nil {
+		if reply.Status != 200 || xml.Unmarshal(reply.Body, &response) != nil {
 			h.t.Errorf("RunInstances: %d %s", reply.Status, reply.Body)
 			return
 		}
 		h.mu.Lock()
-		h.instances[answer.Instance.ID] = token
+		h.instances[response.Instance.ID] = token
 		h.mu.Unlock()
 	}
 }
 
-// judgeInstances checks that all acknowledged instances exist, and that no two have the same token or address.
-func (h *history) judgeInstances(m *member) {
-	var answer struct {
+// verifyInstances checks that all acknowledged instances exist, and that no two have the same token or address.
+func (h *history) verifyInstances(m *node) {
+	var response struct {
 		Instances []instance `xml:"reservationSet>item>instancesSet>item"`
 	}
 	to, r := ec2(m.target(), "DescribeInstances")
-	testutil.Must(h.t, xml.Unmarshal(do(h.t, to, r).Body, &answer))
+	testutil.Must(h.t, xml.Unmarshal(do(h.t, to, r).Body, &response))
 	holders := map[string]string{}
-	for _, in := range answer.Instances {
+	for _, in := range response.Instances {
 		for _, what := range []string{in.Token, in.Address} {
 			if what != "" && holders[what] != "" {
 				h.t.Errorf("%s and %s both have %s", holders[what], in.ID, what)

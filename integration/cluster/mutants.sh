@@ -25,23 +25,23 @@ mutant 'a renewed lease is not taken back' $r/read.go 's/p, lease, _ = l.point(f
 mutant 'an unknown outcome is retried' $r/commit.go 's/|| errors.Is(err, peer.ErrUnreachable)/|| err != nil/' $r TestFaults "$long"
 mutant 'the log is cut before the state is synced' $r/snapshot.go 's/err, l.st.cfg.State.Sync()/err/' $r TestFaults "$long"
 mutant 'the log is not synced' storage/kv/local/commit.go 's/ApplyNoSyncWait(pb, pebble.Sync)/Apply(pb, pebble.NoSync)/' $r TestFaults "$long"
-mutant 'new members get only the log' $r/snapshot.go 's/state.Position(s) + 2/state.Position(s) + 1/' $r TestGrowing
+mutant 'new nodes get only the log' $r/snapshot.go 's/state.Position(s) + 2/state.Position(s) + 1/' $r TestGrowing
 mutant 'a snapshot keeps deleted rows' storage/kv/local/replica.go 's/w.DeleteRange(from, end)/nil/' $r TestSnapshot
-mutant 'two copies on one machine are enough' storage/blobpool/pool.go 's/!v.spread ||/true ||/' storage/blobpool/remote TestWriteNeeds
+mutant 'two replicas on one node are enough' storage/blobpool/pool.go 's/!v.spread ||/true ||/' storage/blobpool/remote TestWriteNeeds
 mutant 'any certificate is accepted' storage/peer/identity.go 's/!ed25519.Verify(/false \&\& &/' storage/peer Test
 mutant 'an outdated disk is believed' storage/pebbledb/mirrorfs/mirror.go 's/epochs\[i\] != m.epoch || //' storage/pebbledb/mirrorfs TestDisksFail
-mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyMember/keys
-mutant 'a member from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestMemberFromAnOlder
+mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyNode/keys
+mutant 'a node from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestMemberFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout
 mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/; /VerifyLeader/d' $r TestMemberWithALater
 mutant 'two candidates split the vote' $r/election.go 's/if !g.giveWay(string(req.ID)) || \(.*\) {/if false {/; /^\tg.giveWay/d' $r TestCandidates
 mutant 'a read waits for a lost leader' $r/election.go 's/(\*cancel)()//' $r TestFailover
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause
-mutant 'the copy on a second machine is spare' storage/repair/replicate.go 's/ && !isNeededHandoff(rg, p, id)//' storage/repair TestReplicatorKeeps
+mutant 'the replica on a second node is spare' storage/repair/replicate.go 's/ && !isNeededHandoff(rg, p, id)//' storage/repair TestReplicatorKeeps
 mutant 'a late connection is dropped' storage/peer/link.go 's/c.Release()/c.Close()/' storage/peer TestCallers
 mutant 'a listing is not current' storage/cluster/store.go 's/return s.current().View(/return s.Store.View(/' integration/cluster TestFaults '-faults.rounds 2'
 mutant 'bodies are not synced' storage/blob/group.go 's/s.grow.file.SyncData()/error(nil)/' integration/cluster TestFaults '-faults.power -faults.rounds 12'
 mutant 'a clock that was set back prolongs a lease' $r/lease.go 's/wall-monotonic > clockStep/false/' integration/cluster TestFaults \
 	'-faults.more -faults.only ^suspended.and -faults.reads 20 -faults.pause 1ms'
-mutant 'a lost commit of a compute-only member is sent again' storage/kv/remote/store.go 's/err != nil && !refused/false \&\& !refused/' storage/kv/remote TestLostServer
+mutant 'a lost commit of a compute-only node is sent again' storage/kv/remote/store.go 's/err != nil && !refused/false \&\& !refused/' storage/kv/remote TestLostServer
 exit $missed

@@ -13,19 +13,19 @@ import (
 )
 
 // cutPower ends members at one moment, and drops all that they have not synced.
-func cutPower(t *testing.T, members []*member) {
+func cutPower(t *testing.T, nodes []*node) {
 	const shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH
-	for _, m := range members {
+	for _, m := range nodes {
 		testutil.Must(t, m.Signal(syscall.SIGKILL))
 	}
-	for _, m := range members {
+	for _, m := range nodes {
 		testutil.Must(t, os.WriteFile(m.disk+"/unsynced", []byte("lost"), 0o600))
 		disk, err := os.Open(m.disk)
 		testutil.Must(t, err)
 		testutil.Must(t, unix.IoctlSetPointerInt(int(disk.Fd()), shutdown, withoutFlush))
 		testutil.Must(t, disk.Close())
 	}
-	for _, m := range members {
+	for _, m := range nodes {
 		m.Kill()
 		testutil.EventuallySucceeds(t, "unmount", func() error { return unix.Unmount(m.disk, 0) })
 		m.mount()
@@ -37,8 +37,8 @@ func cutPower(t *testing.T, members []*member) {
 }
 
 func powerFaults() []fault {
-	of := func(n int) func(*testing.T, []*member, func()) {
-		return func(t *testing.T, all []*member, last func()) {
+	of := func(n int) func(*testing.T, []*node, func()) {
+		return func(t *testing.T, all []*node, last func()) {
 			cutPower(t, all[:n])
 			for _, m := range all[1:n] { // they must have everything without the first
 				testutil.Must(t, m.Launch())
@@ -51,7 +51,7 @@ func powerFaults() []fault {
 }
 
 // fillDisk leaves the member about 500 KiB.
-func (m *member) fillDisk() (free func()) {
+func (m *node) fillDisk() (free func()) {
 	if *power {
 		sh(m.t, `fallocate -l $(($(df --output=avail "$1" | tail -1) - 500))k "$1/filler" || test -s "$1/filler"`, m.disk)
 		return func() { testutil.Must(m.t, os.Remove(m.disk+"/filler")) }

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-const patience = 3 * time.Minute
+const waitTimeout = 3 * time.Minute
 
 // TestMain runs the tests again in new namespaces, with a bridge for the members.
 func TestMain(m *testing.M) {
@@ -44,8 +44,8 @@ func TestMain(m *testing.M) {
 
 var machines atomic.Int32
 
-// member is a server on a machine of its own.
-type member struct {
+// node is a server on a machine of its own.
+type node struct {
 	*harness.Server
 	t              testing.TB
 	name, ip, disk string
@@ -61,15 +61,15 @@ func sh(t testing.TB, script string, args ...string) {
 	}
 }
 
-// machine returns a member that is not started yet.
-func machine(t testing.TB, args ...string) *member {
+// newNode returns a member that is not started yet.
+func newNode(t testing.TB, args ...string) *node {
 	n, dir := machines.Add(1), t.TempDir()
-	m := &member{t: t, name: fmt.Sprint("m", n), ip: fmt.Sprintf("10.9.%d.%d", 1+n/200, 1+n%200), disk: dir + "/data1"}
+	m := &node{t: t, name: fmt.Sprint("m", n), ip: fmt.Sprintf("10.9.%d.%d", 1+n/200, 1+n%200), disk: dir + "/data1"}
 	sh(t, `ip netns add $1; ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master members up
 		ip -n $1 address add $2/16 dev eth0; ip -n $1 link set eth0 up; ip -n $1 link set lo up
 		mkdir "$3"; mount -t tmpfs -o size=16g none "$3"`, m.name, m.ip, m.disk)
 	m.opts = harness.Options{
-		Dir: dir, IP: m.ip, StartWait: patience, Launcher: []string{"nsenter", "--net=/run/netns/" + m.name},
+		Dir: dir, IP: m.ip, StartWait: waitTimeout, Launcher: []string{"nsenter", "--net=/run/netns/" + m.name},
 		Args: append([]string{"--member-name", m.name}, args...), Env: []string{"TEST_CLOCK=" + dir + "/clock"},
 	}
 	m.setClocks()
@@ -92,7 +92,7 @@ func machine(t testing.TB, args ...string) *member {
 }
 
 // serve starts the server, with further arguments.
-func (m *member) serve(args ...string) error {
+func (m *node) serve(args ...string) error {
 	opts := m.opts
 	opts.Args = slices.Concat(opts.Args, args)
 	s, err := harness.New(opts)
@@ -102,48 +102,48 @@ func (m *member) serve(args ...string) error {
 	return err
 }
 
-func (m *member) token() string {
+func (m *node) token() string {
 	token, err := m.Token()
 	testutil.Must(m.t, err)
 	return token
 }
 
 // add starts a new member of the cluster of m.
-func (m *member) add(args ...string) *member {
-	o := machine(m.t, args...)
+func (m *node) add(args ...string) *node {
+	o := newNode(m.t, args...)
 	testutil.Must(m.t, o.serve("--join", m.token()))
 	return o
 }
 
-func alone(t testing.TB, args ...string) *member {
-	m := machine(t, args...)
+func alone(t testing.TB, args ...string) *node {
+	m := newNode(t, args...)
 	testutil.Must(t, m.serve())
 	return m
 }
 
-func three(t testing.TB, args ...string) (a, b, c *member) {
+func three(t testing.TB, args ...string) (a, b, c *node) {
 	a = alone(t, args...)
 	b, c = a.add(args...), a.add(args...)
 	a.settle()
 	return a, b, c
 }
 
-func (m *member) settle() harness.Cluster {
+func (m *node) settle() harness.Cluster {
 	m.t.Helper()
-	c, err := m.ClusterWhen(patience, harness.Cluster.Settled)
+	c, err := m.ClusterWhen(waitTimeout, harness.Cluster.Settled)
 	testutil.Must(m.t, err)
 	return c
 }
 
-func (m *member) cli(args ...string) string {
+func (m *node) cli(args ...string) string {
 	m.t.Helper()
 	out, err := m.CLI(args...)
 	testutil.Must(m.t, err)
 	return out
 }
 
-// deafen drops the packets that m gets from others, instead of those that it has dropped before. Clients still reach it.
-func (m *member) deafen(others ...*member) {
+// dropPacketsFrom drops the packets that m gets from others, instead of those that it has dropped before. Clients still reach it.
+func (m *node) dropPacketsFrom(others ...*node) {
 	if !m.deaf && len(others) == 0 {
 		return
 	}
@@ -155,7 +155,7 @@ func (m *member) deafen(others ...*member) {
 	sh(m.t, `nsenter --net=/run/netns/$1 nft "flush ruleset; table ip cut { chain in { type filter hook input priority 0; $2}; }"`, m.name, rules)
 }
 
-func (m *member) target() wire.Target {
+func (m *node) target() wire.Target {
 	return wire.Target{Endpoint: m.Endpoint, Access: m.AccessKey, Secret: m.SecretKey, Region: m.Region}
 }
 
@@ -172,7 +172,7 @@ func do(t testing.TB, to wire.Target, r wire.Request) (reply *wire.Reply) {
 	return reply
 }
 
-func (m *member) want(status int, r wire.Request) *wire.Reply {
+func (m *node) want(status int, r wire.Request) *wire.Reply {
 	m.t.Helper()
 	reply := do(m.t, m.target(), r)
 	if reply.Status != status {
@@ -186,7 +186,7 @@ func body(n int) []byte {
 	return harness.Bytes(uint64(n), []int{100, 3000, 70_000, 40, 600_000, 900, 90_000}[n%7])
 }
 
-func (m *member) fill(from, to int) {
+func (m *node) fill(from, to int) {
 	m.t.Helper()
 	if from == 0 {
 		m.want(200, wire.Request{Method: "PUT", Path: "/data"})
@@ -196,7 +196,7 @@ func (m *member) fill(from, to int) {
 	}
 }
 
-func (m *member) check(to int) {
+func (m *node) check(to int) {
 	m.t.Helper()
 	for n := range to {
 		if got := m.want(200, wire.Request{Method: "GET", Path: fmt.Sprint("/data/", n)}); string(got.Body) != string(body(n)) {
@@ -206,22 +206,22 @@ func (m *member) check(to int) {
 }
 
 // setClocks writes m.clocks to the file that the server has mapped.
-func (m *member) setClocks() {
+func (m *node) setClocks() {
 	f, err := os.OpenFile(m.opts.Dir+"/clock", os.O_WRONLY|os.O_CREATE, 0o600)
 	testutil.Must(m.t, err)
 	defer f.Close()
 	testutil.Must(m.t, binary.Write(f, binary.NativeEndian, m.clocks))
 }
 
-var power = flag.Bool("faults.power", false, "give members ext4 on loop devices, and add power cuts to TestFaults")
+var power = flag.Bool("faults.power", false, "give nodes ext4 on loop devices, and add power cuts to TestFaults")
 
 // format puts ext4 over the member's tmpfs, which holds its image.
-func (m *member) format() {
+func (m *node) format() {
 	sh(m.t, `mkfs.ext4 -q -m 0 -N 4096 -J size=16 -E lazy_journal_init "$1/image" 4g`, m.disk)
 	m.mount()
 }
 
 // mount mounts the image so that nothing but a sync commits the journal.
-func (m *member) mount() {
+func (m *node) mount() {
 	sh(m.t, `mount -t ext4 -o loop,commit=600,noauto_da_alloc "$1/image" "$1"; rm -rf "$1/lost+found"`, m.disk)
 }

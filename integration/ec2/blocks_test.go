@@ -86,7 +86,7 @@ func (d direct) read(t *testing.T, id *string) map[int32]byte {
 func errorOf[T any](_ T, err error) error { return err }
 
 // Blocks go in and come out again: after a kill, by way of a volume, and from a backup.
-func TestDirectAPIs(t *testing.T) {
+func TestEBSDirectAPIsReturnWrittenBlocks(t *testing.T) {
 	c, ctx := start(t, "libvirt"), t.Context()
 	d := directOf(c.Server, c.AccessKey, c.SecretKey)
 	want := map[int32]byte{}

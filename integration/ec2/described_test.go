@@ -135,7 +135,7 @@ func TestDescriptionsFollowChanges(t *testing.T) {
 			t.Errorf("after %s the server says\n%s\nand when it is started again\n%s", change.what, dump(after), dump(before))
 		}
 	}
-	c.endAll(t)
+	c.terminateAll(t)
 }
 
 func dump(v any) string {

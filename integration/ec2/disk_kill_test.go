@@ -26,7 +26,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-var allStages = flag.Bool("disk.stages", false, "TestDiskKills kills at every stage of each action, not only at the first")
+var allStages = flag.Bool("disk.stages", false, "TestVolumeActionsSurviveServerKills kills at every stage of each action, not only at the first")
 
 // usage is what the bucket of images and chunks holds.
 type usage struct{ UsedObjects, UsedBytes int64 }
@@ -36,17 +36,17 @@ func (c *cloud) stored(t *testing.T) (u usage) {
 	admin := http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: func(context.Context, string, string) (net.Conn, error) {
 		return net.Dial("unix", filepath.Join(c.Data[0], "admin.sock"))
 	}}}
-	answer := testutil.MustGet(admin.Get("http://localhost/admin/v1/quotas?bucket=aureole-images"))(t)
-	defer answer.Body.Close()
-	if err := json.NewDecoder(answer.Body).Decode(&u); err != nil || answer.StatusCode != http.StatusOK {
-		t.Fatal(answer.Status, err)
+	response := testutil.MustGet(admin.Get("http://localhost/admin/v1/quotas?bucket=aureole-images"))(t)
+	defer response.Body.Close()
+	if err := json.NewDecoder(response.Body).Decode(&u); err != nil || response.StatusCode != http.StatusOK {
+		t.Fatal(response.Status, err)
 	}
 	return u
 }
 
 // diskLife is one life of a volume. In round n the server is killed at stage n of each action.
 type diskLife struct {
-	*machine
+	*testVM
 	t       *testing.T
 	libvirt *intercept
 	round   int
@@ -59,9 +59,9 @@ const (
 
 // The server is killed at every stage of what can happen to a volume and its snapshots. Each action is completed after the
 // restart, every byte is as the guest wrote it, and no file, export, key or chunk is left.
-func TestDiskKills(t *testing.T) {
+func TestVolumeActionsSurviveServerKills(t *testing.T) {
 	libvirt := newIntercept(t)
-	m := guests(t, "--libvirt-socket", libvirt.socket).machine(t)
+	m := guests(t, "--libvirt-socket", libvirt.socket).launchVM(t)
 	for round := 0; round == 0 || *allStages && round < mostStages && !t.Failed(); round++ {
 		t.Run(fmt.Sprint(round), func(t *testing.T) { (&diskLife{m, t, libvirt, round}).live() })
 	}
@@ -70,35 +70,35 @@ func TestDiskKills(t *testing.T) {
 func (l *diskLife) live() {
 	t, ctx, empty := l.t, l.t.Context(), l.stored(l.t)
 	v := l.create(ec2.CreateVolumeInput{Size: aws.Int32(1)})
-	l.attachAt(v, moments("attach", procAttach, answered)...)
+	l.attachAt(v, moments("attach", procAttach, acknowledged)...)
 	l.do(t, fmt.Sprintf("dd if=/dev/urandom of=%s bs=512k count=%d iflag=fullblock conv=fsync", node(v), lifeBlocks))
 	first := l.snapshotAt("snapshot", v, l.content(v), moments("freeze", procFreeze, l.file(v+".1.*"), l.chunks(1), l.chunks(33), l.chunks(lifeBlocks))...)
-	l.scribble(t, v, 4)
-	second := l.snapshotAt("increment", v, l.content(v), moments("merge", procMerge, answered, l.file(v+".2.qcow2"), l.chunks(1), l.noFile(v+".1.*"))...)
-	l.modify(v, 2, moments("resize", procResize, moments("limit", procLimit, answered)...)...)
-	l.sees(t, "blockdev --getsize64 "+node(v), fmt.Sprint(2<<30))
+	l.writeRandom(t, v, 4)
+	second := l.snapshotAt("increment", v, l.content(v), moments("merge", procMerge, acknowledged, l.file(v+".2.qcow2"), l.chunks(1), l.noFile(v+".1.*"))...)
+	l.modify(v, 2, moments("resize", procResize, moments("limit", procLimit, acknowledged)...)...)
+	l.awaitOutput(t, "blockdev --getsize64 "+node(v), fmt.Sprint(2<<30))
 	if xml := l.xml(); !strings.Contains(xml, "<total_iops_sec>3000<") {
-		t.Errorf("the machine has no limit: %s", xml)
+		t.Errorf("the VM has no limit: %s", xml)
 	}
-	l.scribble(t, v, 20)
+	l.writeRandom(t, v, 20)
 	want := l.content(v)
-	fromGuest := moments("detach from the guest", procDetach, answered)
+	fromGuest := moments("detach from the guest", procDetach, acknowledged)
 	for n := range fromGuest {
 		fromGuest[n].skip = 1
 	}
 	l.detachAt(v, append(fromGuest, moments("detach from the definition", procDetach)...)...)
-	l.modify(v, 3, answered)
-	last := l.snapshotAt("detached snapshot", v, want, l.file(v+".3.*"), l.file(v+".3.qcow2"), answered, l.chunks(1), l.chunks(3), l.noFile(v+".2.*"))
-	l.remove(v, l.noFile(v+".3.*"), answered, l.noFile(v+".*"))
+	l.modify(v, 3, acknowledged)
+	last := l.snapshotAt("detached snapshot", v, want, l.file(v+".3.*"), l.file(v+".3.qcow2"), acknowledged, l.chunks(1), l.chunks(3), l.noFile(v+".2.*"))
+	l.remove(v, l.noFile(v+".3.*"), acknowledged, l.noFile(v+".*"))
 
 	l.kill("copy", func() error {
 		return errorOf(l.CopySnapshot(ctx, &ec2.CopySnapshotInput{SourceSnapshotId: &last, SourceRegion: &l.Region, Encrypted: new(true), Description: new("copy")}, once))
-	}, l.chunks(33), answered, l.chunks(1), l.chunks(32), l.chunks(lifeBlocks))
+	}, l.chunks(33), acknowledged, l.chunks(1), l.chunks(32), l.chunks(lifeBlocks))
 	copied := l.completed("copy", want)
 	l.removeSnapshot(first)
 	l.removeSnapshot(second)
 	l.awaitChunks(empty.UsedObjects + 2*lifeBlocks)
-	l.removeSnapshot(last, l.chunks(-1), answered, l.chunks(-lifeBlocks/2), l.chunks(-lifeBlocks))
+	l.removeSnapshot(last, l.chunks(-1), acknowledged, l.chunks(-lifeBlocks/2), l.chunks(-lifeBlocks))
 	l.awaitChunks(empty.UsedObjects + lifeBlocks)
 
 	v = l.create(ec2.CreateVolumeInput{SnapshotId: &copied})
@@ -114,15 +114,15 @@ func (l *diskLife) live() {
 	l.noLeaks(t)
 	l.noKey(t, v)
 	if xml := l.xml() + l.xml("--inactive"); strings.Count(xml, "<disk ") != 2 || strings.Contains(xml, "protocol='nbd'") {
-		t.Errorf("the machine has more than its root volume: %s", xml)
+		t.Errorf("the VM has more than its root volume: %s", xml)
 	}
 }
 
-func (m *machine) xml(flags ...string) string {
+func (m *testVM) xml(flags ...string) string {
 	return strings.Join(list("virsh", append([]string{"-c", m.virsh, "dumpxml", m.id}, flags...)...), "")
 }
 
-var answered = stage{name: "answered"}
+var acknowledged = stage{name: "acknowledged"}
 
 // moments returns the stages of a call to libvirt, and then more.
 func moments(name string, proc uint32, more ...stage) []stage {
@@ -182,7 +182,7 @@ func (l *diskLife) kill(action string, request func() error, stages ...stage) {
 	}
 	for end := time.Now().Add(3 * boot); s.seen != nil && !s.seen(l.cloud); time.Sleep(time.Millisecond) {
 		if time.Now().After(end) || t.Failed() {
-			t.Fatalf("%s never gets to: %s", action, s.name)
+			t.Fatalf("%s never reached the stage: %s", action, s.name)
 		}
 	}
 	l.Kill()
@@ -198,7 +198,7 @@ func (l *diskLife) create(in ec2.CreateVolumeInput) string {
 		return stage{name: name, seen: func(c *cloud) bool { return len(c.files(l.t, pattern)) > had }}
 	}
 	l.kill("create", func() error { return errorOf(l.CreateVolume(l.t.Context(), &in, once)) },
-		made("file under way", "volumes/*"), made("file made", "volumes/*.qcow2"), answered)
+		made("file under way", "volumes/*"), made("file made", "volumes/*.qcow2"), acknowledged)
 	v := *testutil.MustGet(l.CreateVolume(l.t.Context(), &in))(l.t).VolumeId
 	l.awaitVolume(l.t, v, "available")
 	return v
@@ -209,7 +209,7 @@ func (l *diskLife) attachAt(v string, stages ...stage) {
 		return errorOf(l.AttachVolume(l.t.Context(), &ec2.AttachVolumeInput{VolumeId: &v, InstanceId: &l.id, Device: new("/dev/sdf")}, once))
 	}, stages...)
 	l.awaitVolume(l.t, v, "attached")
-	l.sees(l.t, "[ -b "+node(v)+" ] && echo there", "there")
+	l.awaitOutput(l.t, "[ -b "+node(v)+" ] && echo there", "there")
 }
 
 func (l *diskLife) detachAt(v string, stages ...stage) {
@@ -217,7 +217,7 @@ func (l *diskLife) detachAt(v string, stages ...stage) {
 		return errorOf(l.DetachVolume(l.t.Context(), &ec2.DetachVolumeInput{VolumeId: &v}, once))
 	}, stages...)
 	l.awaitVolume(l.t, v, "available")
-	l.sees(l.t, "[ -L "+node(v)+" ] || echo gone", "gone")
+	l.awaitOutput(l.t, "[ -L "+node(v)+" ] || echo gone", "gone")
 }
 
 func (l *diskLife) modify(v string, size int32, stages ...stage) {

@@ -27,7 +27,7 @@ var (
 
 // TestDiskSpeed prints the figures of docs/ec2-volumes.md beside their targets. It does not fail for them.
 func TestDiskSpeed(t *testing.T) {
-	m, program := guests(t).machine(t), filepath.Join(t.TempDir(), "diskload")
+	m, program := guests(t).launchVM(t), filepath.Join(t.TempDir(), "diskload")
 	testutil.MustGet(exec.Command("env", "CGO_ENABLED=0", "go", "build", "-ldflags=-s", "-o", program, "./testdata/diskload").Output())(t)
 	upload := testutil.MustGet(m.client.NewSession())(t)
 	upload.Stdin = bytes.NewReader(testutil.MustGet(os.ReadFile(program))(t))
@@ -81,7 +81,7 @@ func TestDiskSpeed(t *testing.T) {
 }
 
 // compare returns the operations per second of a load on its volume and on the raw file, until wait returns.
-func (m *machine) compare(t *testing.T, load string, wait func()) (ours, theirs float64) {
+func (m *testVM) compare(t *testing.T, load string, wait func()) (ours, theirs float64) {
 	s := testutil.MustGet(m.client.NewSession())(t)
 	defer s.Close()
 	in, out := testutil.MustGet(s.StdinPipe())(t), testutil.MustGet(s.StdoutPipe())(t)
@@ -93,7 +93,7 @@ func (m *machine) compare(t *testing.T, load string, wait func()) (ours, theirs 
 }
 
 // stalls prints the longest write of the guest during each of many calls of CreateSnapshot.
-func (m *machine) stalls(t *testing.T, v string) {
+func (m *testVM) stalls(t *testing.T, v string) {
 	writer := testutil.MustGet(m.client.NewSession())(t)
 	defer writer.Close()
 	in, out := testutil.MustGet(writer.StdinPipe())(t), testutil.MustGet(writer.StdoutPipe())(t)
@@ -114,9 +114,9 @@ func (m *machine) stalls(t *testing.T, v string) {
 	t.Logf("longest write during CreateSnapshot, of %d: p50 %v, p99 %v (want 100ms)", len(all), all[len(all)/2], all[(len(all)*99-1)/100])
 }
 
-// TestManyVolumes prints how long a running guest takes to get as many volumes as it can have.
-func TestManyVolumes(t *testing.T) {
-	m, began := &machine{cloud: guests(t), between: func() {}}, time.Now()
+// TestManyVolumesAttachToOneGuest prints how long a running guest takes to get as many volumes as it can have.
+func TestManyVolumesAttachToOneGuest(t *testing.T) {
+	m, began := &testVM{cloud: guests(t), between: func() {}}, time.Now()
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	m.id = *m.run(t, func(in *ec2.RunInstancesInput) {
 		in.InstanceType, in.KeyName, in.SecurityGroupIds = "t3.small", new("disks"), []string{m.group}
@@ -128,7 +128,7 @@ func TestManyVolumes(t *testing.T) {
 		last = m.plug(t, fmt.Sprintf("/dev/xvdb%c", 'a'+n), ec2.CreateVolumeInput{Size: aws.Int32(1)})
 	}
 	t.Logf("25 more volumes after %v", time.Since(began))
-	if m.sum(t, last) == m.scribble(t, last, 0) {
+	if m.sum(t, last) == m.writeRandom(t, last, 0) {
 		t.Error("the last volume takes no writes")
 	}
 	m.detach(t, last)

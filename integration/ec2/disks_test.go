@@ -37,7 +37,7 @@ func (c *cloud) awaitModified(t *testing.T, id string) {
 	})
 }
 
-func (m *machine) grow(t *testing.T, in ec2.ModifyVolumeInput) {
+func (m *testVM) grow(t *testing.T, in ec2.ModifyVolumeInput) {
 	t.Helper()
 	testutil.MustGet(m.ModifyVolume(t.Context(), &in))(t)
 	m.between()
@@ -45,22 +45,22 @@ func (m *machine) grow(t *testing.T, in ec2.ModifyVolumeInput) {
 }
 
 // chain takes a volume through all that can happen to it, with snapshots in between, and checks that each restores its instant.
-func (m *machine) chain(t *testing.T, encrypted bool) {
+func (m *testVM) chain(t *testing.T, encrypted bool) {
 	ctx := t.Context()
 	v := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(1), Encrypted: &encrypted})
 	const marker = "words that only this volume holds"
 	m.do(t, "yes "+marker+" | head -c 9000 | dd of="+node(v)+" bs=1M seek=3 conv=fsync")
-	m.scribble(t, v, 0)
+	m.writeRandom(t, v, 0)
 	first := m.snapshot(t, v)
 	m.grow(t, ec2.ModifyVolumeInput{VolumeId: &v, Size: aws.Int32(4), VolumeType: types.VolumeTypeIo2, Iops: aws.Int32(4000)})
-	m.sees(t, "blockdev --getsize64 "+node(v), fmt.Sprint(4<<30))
+	m.awaitOutput(t, "blockdev --getsize64 "+node(v), fmt.Sprint(4<<30))
 	if xml := strings.Join(list("virsh", "-c", m.virsh, "dumpxml", m.id), ""); !strings.Contains(xml, "<total_iops_sec>4000<") {
-		t.Errorf("the machine has no limit: %s", xml)
+		t.Errorf("the VM has no limit: %s", xml)
 	}
-	liveSum := m.scribble(t, v, 4)
+	liveSum := m.writeRandom(t, v, 4)
 	live := m.snapshot(t, v)
 	m.do(t, "blkdiscard -l 524288 "+node(v))
-	lastSum := m.scribble(t, v, 20)
+	lastSum := m.writeRandom(t, v, 20)
 	m.awaitSnapshot(t, live)
 	m.noLeaks(t) // the layers are merged under the guest
 	m.detach(t, v)
@@ -68,7 +68,7 @@ func (m *machine) chain(t *testing.T, encrypted bool) {
 	m.noLeaks(t) // and without it
 	m.grow(t, ec2.ModifyVolumeInput{VolumeId: &v, Size: aws.Int32(5)})
 	m.attach(t, v, "/dev/sdf")
-	m.sees(t, "blockdev --getsize64 "+node(v), fmt.Sprint(5<<30))
+	m.awaitOutput(t, "blockdev --getsize64 "+node(v), fmt.Sprint(5<<30))
 	if got := m.sum(t, v); got != lastSum {
 		t.Errorf("attached again the volume has %s, want %s", got, lastSum)
 	}
@@ -95,7 +95,7 @@ func (m *machine) chain(t *testing.T, encrypted bool) {
 	}
 }
 
-func (m *machine) noKey(t *testing.T, v string) {
+func (m *testVM) noKey(t *testing.T, v string) {
 	t.Helper()
 	for _, secret := range list("virsh", "-q", "-c", m.virsh, "secret-list") {
 		if xml := list("virsh", "-c", m.virsh, "secret-dumpxml", strings.Fields(secret)[0]); strings.Contains(strings.Join(xml, ""), serial(v)) {
@@ -104,11 +104,11 @@ func (m *machine) noKey(t *testing.T, v string) {
 	}
 }
 
-var diskRounds = flag.Int("disk.rounds", 1, "how often TestSnapshots goes through a volume's life with kills")
+var diskRounds = flag.Int("disk.rounds", 1, "how often TestSnapshotsRestoreTheirPointInTime goes through a volume's life with kills")
 
 // Snapshots hold what their volume held when they were asked for, whatever happens to it, to other snapshots and to the server.
-func TestSnapshots(t *testing.T) {
-	m := guests(t).machine(t)
+func TestSnapshotsRestoreTheirPointInTime(t *testing.T) {
+	m := guests(t).launchVM(t)
 	m.chain(t, true) // first, while no plain volume has had the marker
 	m.between = func() {
 		time.Sleep(rand.N(time.Millisecond << rand.N(9)))
@@ -125,13 +125,13 @@ func TestSnapshots(t *testing.T) {
 // An image has what the guest had written, also what was still in its cache. It outlives the image that it came from, and the
 // host's folder.
 func TestCreateImage(t *testing.T) {
-	m, ctx := guests(t).machine(t), t.Context()
+	m, ctx := guests(t).launchVM(t), t.Context()
 	v := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(1)})
 
 	// Two file systems under load: each number is written to the root volume after it is durable on the other.
 	m.do(t, "mkfs.ext4 -q "+node(v)+" && mkdir /data && mount -t ext4 "+node(v)+" /data")
 	m.do(t, "(n=0; until [ -e /tmp/stop ]; do n=$((n+1)); for f in /data/log /root/log; do echo $n >>$f; sync; done; done) </dev/null >/dev/null 2>&1 &")
-	m.sees(t, "grep -x 3 /root/log", "3")
+	m.awaitOutput(t, "grep -x 3 /root/log", "3")
 	hot := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: aws.String("hot"), NoReboot: aws.Bool(true)}))(t).ImageId
 	bootID := m.do(t, "touch /tmp/stop; echo later >/root/later; cat /proc/sys/kernel/random/boot_id")
 	cold := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: aws.String("cold"),
@@ -148,7 +148,7 @@ func TestCreateImage(t *testing.T) {
 		t.Errorf("the snapshots of the image: %+v", gone)
 	}
 	testutil.MustGet(m.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &m.image}))(t)
-	m.endAll(t)
+	m.terminateAll(t)
 
 	m.Kill()
 	if err := errors.Join(os.RemoveAll(filepath.Join(m.Data[0], "machines")), m.Start()); err != nil {
@@ -164,5 +164,5 @@ func TestCreateImage(t *testing.T) {
 		t.Error("the copy is not encrypted")
 	}
 	m.launch(t, sealed)
-	m.sees(t, "cat /root/later", "later")
+	m.awaitOutput(t, "cat /root/later", "later")
 }

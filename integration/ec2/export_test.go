@@ -22,7 +22,7 @@ import (
 
 // Several disks become an image, which gets a kernel and goes through a bucket, over kills of the server, and has the same
 // blocks in the end. So has an exported disk.
-func TestImagesThroughBuckets(t *testing.T) {
+func TestImagesKeepTheirBlocksThroughBuckets(t *testing.T) {
 	c, ctx, dir := start(t, "off"), t.Context(), t.TempDir()
 	sh := func(script string) string {
 		t.Helper()

@@ -29,20 +29,20 @@ func (c *cloud) awaitFilled(t *testing.T, id string) {
 }
 
 // The ways in which a guest can have a volume beside the plain one. They share the guest.
-func TestAttachments(t *testing.T) {
-	m := guests(t).machine(t)
+func TestLazyFillAndMultiAttach(t *testing.T) {
+	m := guests(t).launchVM(t)
 	t.Run("filling", m.filling)
 	t.Run("multi-attach and force", m.multiAttach)
 }
 
 // A volume is read, written and snapshotted while it is being filled, over a kill of the server and the deletion of its
 // snapshot. Then it needs neither.
-func (m *machine) filling(t *testing.T) {
+func (m *testVM) filling(t *testing.T) {
 	ctx := t.Context()
 	source := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(100)})
 	m.do(t, "dd if=/dev/urandom of=/tmp/block bs=512k count=1; for n in $(seq 16); do cat /tmp/block; done >/tmp/blocks")
 	m.do(t, "for n in $(seq 16); do dd if=/tmp/blocks of="+node(source)+" bs=8M seek=$((n*n)) oflag=direct; done")
-	head := m.scribble(t, source, 3)
+	head := m.writeRandom(t, source, 3)
 	tail := func(v string) string { // the last block, which is filled last, and the hole after it
 		return m.do(t, "set -o pipefail; dd if="+node(v)+" bs=512k skip=4111 count=2 iflag=direct 2>/dev/null | md5sum")
 	}
@@ -69,7 +69,7 @@ func (m *machine) filling(t *testing.T) {
 	m.awaitFilled(t, v)
 	m.awaitSnapshot(t, second)
 	if xml := strings.Join(list("virsh", "-c", m.virsh, "dumpxml", m.id), ""); strings.Contains(xml, "protocol='nbd'") {
-		t.Errorf("the machine still has an export: %s", xml)
+		t.Errorf("the VM still has an export: %s", xml)
 	}
 	m.detach(t, v)
 	m.attach(t, v, "/dev/sdg")
@@ -90,16 +90,16 @@ func (m *machine) filling(t *testing.T) {
 }
 
 // Two guests see each other's writes and the growth of their volume. One of them does not let go of it.
-func (m *machine) multiAttach(t *testing.T) {
+func (m *testVM) multiAttach(t *testing.T) {
 	ctx, other := t.Context(), *m
 	other.launch(t, m.image)
 	v := m.plug(t, "/dev/sdm", ec2.CreateVolumeInput{Size: aws.Int32(4), VolumeType: types.VolumeTypeIo2, Iops: aws.Int32(4000), MultiAttachEnabled: aws.Bool(true)})
 	other.attach(t, v, "/dev/sdm")
 	m.grow(t, ec2.ModifyVolumeInput{VolumeId: &v, Size: aws.Int32(5)})
 	sum := ""
-	for n, pair := range [][2]*machine{{m, &other}, {&other, m}} {
-		pair[0].sees(t, "blockdev --getsize64 "+node(v), fmt.Sprint(5<<30))
-		if sum = pair[0].scribble(t, v, 10*n); pair[1].sum(t, v) != sum {
+	for n, pair := range [][2]*testVM{{m, &other}, {&other, m}} {
+		pair[0].awaitOutput(t, "blockdev --getsize64 "+node(v), fmt.Sprint(5<<30))
+		if sum = pair[0].writeRandom(t, v, 10*n); pair[1].sum(t, v) != sum {
 			t.Errorf("what guest %d wrote is not read by the other", n)
 		}
 	}
@@ -126,7 +126,7 @@ func (m *machine) multiAttach(t *testing.T) {
 }
 
 // A machine that has nothing to boot fills an encrypted volume and is turned off at once. It never releases a disk.
-func TestGuestThatHangs(t *testing.T) {
+func TestHungGuestNeverReleasesAVolume(t *testing.T) {
 	c, ctx, empty := start(t, "libvirt"), t.Context(), filepath.Join(t.TempDir(), "empty")
 	t.Cleanup(func() { c.clean(t) })
 	testutil.MustGet(c, os.WriteFile(empty, make([]byte, 1<<20), 0o600))(t)

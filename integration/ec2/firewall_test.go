@@ -19,7 +19,7 @@ const within = time.Second
 
 // What the groups say holds for packets: a port is closed, opens and closes while the guest runs, a group that another names
 // follows its members, a spoofed source gets nowhere, and the metadata service keeps to its options.
-func TestFirewall(t *testing.T) {
+func TestSecurityGroupsFilterPackets(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "outer")
 	inner, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{GroupName: aws.String("inner"), Description: aws.String("from outer only")})
@@ -83,7 +83,7 @@ func TestFirewall(t *testing.T) {
 	}
 	groups(group, *inner.GroupId)
 	if got := aShell.try("timeout 5 " + fetch); got != "hello" {
-		t.Errorf("a member of the group that the rule names gets %q", got)
+		t.Errorf("a member of the security group that the rule names got %q", got)
 	}
 	if reaches(net.JoinHostPort(bAt, "7000"), within) {
 		t.Error("the outside is let in by a rule for a group")
@@ -142,13 +142,13 @@ func (c *cloud) spoofs(t *testing.T, a, b *shell, group, target string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		said := a.try(script)
+		output := a.try(script)
 		after, err := strconv.Atoi(b.do(t, count))
 		if err != nil {
 			t.Fatal(err)
 		}
 		if after-before != want {
-			t.Errorf("%s: %d pings arrive, want %d; A says\n%s", what, after-before, want, said)
+			t.Errorf("%s: %d pings arrive, want %d; A says\n%s", what, after-before, want, output)
 		}
 	}
 	ping := "ping -c 3 -W 1 " + target

@@ -35,7 +35,7 @@ type cloud struct {
 	prefix string
 	image  string
 	virsh  string // what virsh connects to
-	killed string // the instance that TestKill works on
+	killed string // the instance that TestInstanceActionsSurviveServerKills works on
 }
 
 // start runs a server; its names on the host and its public addresses are its own.
@@ -81,24 +81,24 @@ func (c *cloud) clean(t *testing.T) {
 	if !c.Running() {
 		if err := c.Start(); err != nil {
 			t.Errorf("a server to clean up with: %v", err)
-			c.raze(t)
+			c.removeFromHost(t)
 			return
 		}
 	}
-	c.endAll(t)
+	c.terminateAll(t)
 	c.noLeaks(t)
 	if t.Failed() {
 		if left, err := c.leaks(); err != nil || len(left) > 0 {
 			c.Kill()
-			c.raze(t)
+			c.removeFromHost(t)
 		}
 	}
 }
 
-// raze removes from the host all that has this server's names.
-func (c *cloud) raze(t *testing.T) {
+// removeFromHost removes from the host all that has this server's names.
+func (c *cloud) removeFromHost(t *testing.T) {
 	var commands [][]string
-	for _, name := range c.machines() {
+	for _, name := range c.domains() {
 		commands = append(commands, []string{"virsh", "-c", c.virsh, "destroy", name}, []string{"virsh", "-c", c.virsh, "undefine", "--nvram", name})
 	}
 	for _, ns := range withPrefix(list("ip", "netns", "list"), c.prefix+"-") {
@@ -188,8 +188,8 @@ func reasonOf(i types.Instance) string {
 	return aws.ToString(i.StateReason.Code)
 }
 
-// endAll terminates what a test left running.
-func (c *cloud) endAll(t *testing.T) {
+// terminateAll terminates what a test left running.
+func (c *cloud) terminateAll(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	out, err := c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{})

@@ -16,7 +16,7 @@ import (
 // The system tier can afford few boots, so one guest shows that the firewall, volumes and snapshots work together
 // from launch to termination. The long tier has the details of each.
 func TestGuestLivesWithFirewallVolumeAndSnapshot(t *testing.T) {
-	m, ctx := guests(t).machine(t), t.Context()
+	m, ctx := guests(t).launchVM(t), t.Context()
 	if got := m.do(t, "imds meta-data/instance-id"); got != m.id {
 		t.Errorf("the metadata service gives the instance ID %q, want %s", got, m.id)
 	}
@@ -36,10 +36,10 @@ func TestGuestLivesWithFirewallVolumeAndSnapshot(t *testing.T) {
 	testutil.Eventually(t, "the port closes without the rule", func() bool { return !reaches(web, time.Second) })
 
 	volume := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: new(int32(1))})
-	atSnapshot := m.scribble(t, volume, 0)
+	atSnapshot := m.writeRandom(t, volume, 0)
 	snapshot := m.snapshot(t, volume)
 	m.awaitSnapshot(t, snapshot)
-	latest := m.scribble(t, volume, 4)
+	latest := m.writeRandom(t, volume, 4)
 	restored := m.plug(t, "/dev/sdg", ec2.CreateVolumeInput{SnapshotId: &snapshot})
 
 	testutil.MustGet(m.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{m.id}}))(t)

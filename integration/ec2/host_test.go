@@ -17,7 +17,7 @@ import (
 
 // From inside of a guest nothing of its host can be reached but what the server serves and the settings name, and no other user of
 // the host reads what belongs to guests, not even what an earlier version let him read.
-func TestHostIsClosed(t *testing.T) {
+func TestHostIsIsolatedFromGuests(t *testing.T) {
 	listen := func(address string) int {
 		l, err := net.Listen("tcp", address)
 		if err != nil {
@@ -105,5 +105,5 @@ wait`, lan, closed, bound)); got != "" {
 	if got := sh.do(t, "cat /proc/version >/root/written && sync && echo writes"); got != "writes" {
 		t.Errorf("the guest says %q", got)
 	}
-	c.endAll(t)
+	c.terminateAll(t)
 }

@@ -76,7 +76,7 @@ func convert(t *testing.T, from, format string, args ...string) string {
 
 // Images come from objects of S3, by RegisterImage and ImportImage, and from files and URLs by the command. Guests boot from
 // what became of them, and what is no disk image is refused with a reason.
-func TestImages(t *testing.T) {
+func TestImportedImagesBoot(t *testing.T) {
 	c := guests(t)
 	raw := c.tinyDisk(t)
 	qcow2 := convert(t, raw, "qcow2")
@@ -174,7 +174,7 @@ func TestImages(t *testing.T) {
 	for _, address := range at {
 		c.ssh(t, address, key, boot).do(t, "true")
 	}
-	c.endAll(t)
+	c.terminateAll(t)
 }
 
 // importTask begins an import.

@@ -50,8 +50,8 @@ func TestImportSnapshot(t *testing.T) {
 			task = testutil.MustGet(c.DescribeImportSnapshotTasks(ctx, &ec2.DescribeImportSnapshotTasksInput{ImportTaskIds: []string{id}}))(t).ImportSnapshotTasks[0].SnapshotTaskDetail
 			return fmt.Sprint(*task.Status == "active")
 		})
-		if said := aws.ToString(task.StatusMessage); (*task.Status == "completed") != (fault == "") || !strings.Contains(said, fault) {
-			t.Fatalf("%s is %s: %s", name, *task.Status, said)
+		if output := aws.ToString(task.StatusMessage); (*task.Status == "completed") != (fault == "") || !strings.Contains(output, fault) {
+			t.Fatalf("%s is %s: %s", name, *task.Status, output)
 		}
 		if fault != "" {
 			continue

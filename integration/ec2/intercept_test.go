@@ -150,7 +150,7 @@ func (p *intercept) pipe(to, from net.Conn) {
 		if _, err := io.ReadFull(from, packet[4:]); err != nil {
 			return
 		}
-		do, pass := p.judge(packet)
+		do, pass := p.inspect(packet)
 		if pass {
 			if _, err := to.Write(packet); err != nil {
 				return
@@ -163,8 +163,8 @@ func (p *intercept) pipe(to, from net.Conn) {
 	}
 }
 
-// judge tells what to do about a packet, and whether it gets through first.
-func (p *intercept) judge(packet []byte) (do func(), pass bool) {
+// inspect tells what to do about a packet, and whether it gets through first.
+func (p *intercept) inspect(packet []byte) (do func(), pass bool) {
 	field := func(n int) uint32 { return binary.BigEndian.Uint32(packet[4*n:]) }
 	program, proc, kind, serial := field(1), field(3), field(4), field(5)
 	p.mu.Lock()

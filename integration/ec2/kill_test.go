@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	kills    = flag.Int("kills", 10, "how often TestKill kills the server, each time at another stage; above the number of stages some come again")
+	kills    = flag.Int("kills", 10, "how often TestInstanceActionsSurviveServerKills kills the server, each time at another stage; above the number of stages some come again")
 	killSeed = flag.Uint64("killseed", 0, "which stages those are; 0 takes others every time")
 )
 
@@ -71,7 +71,7 @@ func stages() []stage {
 		return func(c *cloud) string { return filepath.Join(append([]string{c.Data[0], "machines"}, sub...)...) }
 	}
 	volumes := machines("volumes", "vol-*.qcow2")
-	folder, network := machines("instances", "i-*"), func(c *cloud) string { return "/run/netns/" + c.prefix + "-*" }
+	instanceDir, network := machines("instances", "i-*"), func(c *cloud) string { return "/run/netns/" + c.prefix + "-*" }
 	tap := func(c *cloud) string { return "/sys/class/net/" + c.prefix + "t*" } // while it is not in its namespace
 	process := func(c *cloud) string { return "/run/libvirt/qemu/" + c.killed + ".pid" }
 	var all []stage
@@ -84,10 +84,10 @@ func stages() []stage {
 		}
 	}
 	for _, action := range []string{"launch", "stop", "force", "start", "reboot", "terminate", "delete"} {
-		seen(action, "answered", nil)
+		seen(action, "acknowledged", nil)
 	}
 	seen("launch", "image fetched in part", there(machines("images", "*.new")))
-	seen("launch", "folder made", there(folder))
+	seen("launch", "directory created", there(instanceDir))
 	seen("launch", "disk under way", there(machines("volumes", "*.new")))
 	seen("launch", "root disk made", there(volumes))
 	seen("launch", "second disk under way", then(there(volumes), there(machines("volumes", "*.new"))))
@@ -105,11 +105,11 @@ func stages() []stage {
 	call("force", "destroy", procDestroy, before, during, after)
 	call("reboot", "reboot", procReboot, before, during, after)
 	for _, action := range []string{"force", "terminate"} {
-		seen(action, "machine off", gone(process))
+		seen(action, "VM off", gone(process))
 		seen(action, "network gone", gone(network))
 		call(action, "undefine", procUndefine, before, during, after)
 	}
-	seen("terminate", "folder gone", gone(folder))
+	seen("terminate", "directory gone", gone(instanceDir))
 	seen("terminate", "volume gone", func(c *cloud) bool { return !both(volumes)(c) })
 	seen("delete", "volume gone", gone(volumes))
 	return all
@@ -117,7 +117,7 @@ func stages() []stage {
 
 // The server is killed at every stage of a launch, a stop, a start, a reboot or an end. Whatever was asked for happens after its
 // restart, and nothing is left over.
-func TestKill(t *testing.T) {
+func TestInstanceActionsSurviveServerKills(t *testing.T) {
 	libvirt := newIntercept(t)
 	c := guests(t, "--libvirt-socket", libvirt.socket)
 	all := stages()
@@ -307,7 +307,7 @@ func (c *cloud) killAt(t *testing.T, libvirt *intercept, s *stage, want types.In
 	select {
 	case <-hit:
 	case <-time.After(boot):
-		t.Errorf("%s never gets to: %s", s.action, s.name)
+		t.Errorf("%s never reached the stage: %s", s.action, s.name)
 	}
 	stop()
 	libvirt.disarm() // the next process must live

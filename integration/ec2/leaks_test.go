@@ -81,7 +81,7 @@ func (c *cloud) leaks() (left []string, err error) {
 			}
 		}
 	}
-	add("machine", c.machines(), up)
+	add("VM", c.domains(), up)
 	namespaces := withPrefix(list("ip", "netns", "list"), c.prefix+"-")
 	add("namespace", namespaces, networks)
 	var links []string
@@ -97,16 +97,16 @@ func (c *cloud) leaks() (left []string, err error) {
 	if len(networks) == 0 {
 		add("table", withPrefix(fields(list("nft", "list", "tables"), 2), "aureole_"+c.prefix), nil)
 	}
-	folder := filepath.Join(c.Data[0], "machines", "instances")
-	entries, err := os.ReadDir(folder)
+	instanceDir := filepath.Join(c.Data[0], "machines", "instances")
+	entries, err := os.ReadDir(instanceDir)
 	if err != nil {
 		return left, err
 	}
-	var folders []string
+	var dirs []string
 	for _, e := range entries {
-		folders = append(folders, e.Name())
+		dirs = append(dirs, e.Name())
 	}
-	add("folder", folders, exists)
+	add("directory", dirs, exists)
 	consoles, err := os.ReadDir(filepath.Join(c.Data[0], "machines", "consoles"))
 	if err != nil {
 		return left, err
@@ -172,7 +172,7 @@ func (c *cloud) leakedAddresses(ctx context.Context, exists map[string]bool) (le
 }
 
 // machines are the libvirt domains whose disks lie in this server's folder.
-func (c *cloud) machines() (names []string) {
+func (c *cloud) domains() (names []string) {
 	for _, name := range list("virsh", "-c", c.virsh, "list", "--all", "--name") {
 		if !strings.HasPrefix(name, "i-") && !strings.HasPrefix(name, "ami-") {
 			continue

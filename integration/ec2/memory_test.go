@@ -42,13 +42,13 @@ func (c *cloud) files(t *testing.T, pattern string) []string {
 	return testutil.MustGet(filepath.Glob(filepath.Join(c.Data[0], "machines", pattern)))(t)
 }
 
-func (m *machine) is(t *testing.T, state types.InstanceStateName) func() bool {
+func (m *testVM) is(t *testing.T, state types.InstanceStateName) func() bool {
 	return func() bool { return m.describe(t, m.id).State.Name == state }
 }
 
 // A hibernated instance goes on with its processes, also if the server is killed on the way. Damaged memory is never run.
-func TestHibernation(t *testing.T) {
-	m, ctx := &machine{cloud: guests(t), between: func() {}}, t.Context()
+func TestHibernationKeepsProcesses(t *testing.T) {
+	m, ctx := &testVM{cloud: guests(t), between: func() {}}, t.Context()
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	m.id = *m.run(t, func(in *ec2.RunInstancesInput) {
 		in.KeyName, in.SecurityGroupIds, in.HibernationOptions = new("disks"), []string{m.group}, &types.HibernationOptionsRequest{Configured: new(true)}
@@ -57,7 +57,7 @@ func TestHibernation(t *testing.T) {
 	m.login(t)
 	t.Run("screenshot", m.showsText)
 	volume := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(1)})
-	sum := m.scribble(t, volume, 0)
+	sum := m.writeRandom(t, volume, 0)
 	const alive = "set -e; kill -0 $(cat /tmp/note); cat /tmp/note /root/note; imds meta-data/hibernation/configured"
 	before := m.do(t, "sleep 9999 </dev/null >/dev/null 2>&1 & echo $! >/tmp/note; echo disk >/root/note; "+alive)
 	stop, start := &ec2.StopInstancesInput{InstanceIds: []string{m.id}, Hibernate: new(true)}, &ec2.StartInstancesInput{InstanceIds: []string{m.id}}
@@ -84,7 +84,7 @@ func TestHibernation(t *testing.T) {
 	m.awaitSnapshot(t, m.snapshot(t, volume)) // which gives the volume another file
 	<-noticed
 	testutil.MustGet(m.StartInstances(ctx, start))(t)
-	becomes(t, "the machine is on", "true", func() string {
+	becomes(t, "the VM is on", "true", func() string {
 		return fmt.Sprint(slices.Contains(list("virsh", "-c", m.virsh, "list", "--name"), m.id))
 	})
 	m.killWhen(t, "instances/*/restoring", m.is(t, "running"))
@@ -106,11 +106,11 @@ func TestHibernation(t *testing.T) {
 	testutil.MustGet(0, f.Close())(t)
 	testutil.MustGet(m.StartInstances(ctx, start))(t)
 	m.login(t)
-	m.sees(t, "ls /tmp; cat /root/note", "disk")
+	m.awaitOutput(t, "ls /tmp; cat /root/note", "disk")
 }
 
 // showsText checks that what the guest writes to its display is in screenshots.
-func (m *machine) showsText(t *testing.T) {
+func (m *testVM) showsText(t *testing.T) {
 	m.do(t, `printf '\033[42m\033[2J' >/dev/tty0`)
 	becomes(t, "the display is green", "true", func() string {
 		out := testutil.MustGet(m.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &m.id, WakeUp: new(true)}))(t)
@@ -119,8 +119,8 @@ func (m *machine) showsText(t *testing.T) {
 	})
 }
 
-// launchCopy makes m a new instance, and returns how long it took until a command had shown its name, address and user data.
-func (m *machine) launchCopy(t *testing.T, image string) time.Duration {
+// launchTimed makes m a new instance, and returns how long it took until a command had shown its name, address and user data.
+func (m *testVM) launchTimed(t *testing.T, image string) time.Duration {
 	t.Helper()
 	began := time.Now()
 	mark := fmt.Sprint(began.UnixNano())
@@ -131,11 +131,11 @@ func (m *machine) launchCopy(t *testing.T, image string) time.Duration {
 	m.id = *i.InstanceId
 	m.between()
 	m.await(t, m.id, "running", 3*boot)
-	said := func() []byte {
+	output := func() []byte {
 		out := testutil.MustGet(m.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &m.id}))(t)
 		return testutil.MustGet(base64.StdEncoding.DecodeString(aws.ToString(out.Output)))(t)
 	}
-	for time.Since(began) < 3*boot && !bytes.Contains(said(), []byte(": ready")) { // a login that comes too early loses seconds
+	for time.Since(began) < 3*boot && !bytes.Contains(output(), []byte(": ready")) { // a login that comes too early loses seconds
 		time.Sleep(30 * time.Millisecond)
 	}
 	m.login(t)
@@ -149,8 +149,8 @@ read mark </run/mark; read name </proc/sys/kernel/hostname; set -- $SSH_CONNECTI
 
 const assetTag = "cat /sys/class/dmi/id/chassis_asset_tag"
 
-// isOwn checks that the guest began from a warm image, knows the time, and has nothing that is in seen. It adds to that.
-func (m *machine) isOwn(t *testing.T, seen map[string]bool) {
+// checkOwnIdentity checks that the guest began from a warm image, knows the time, and has nothing that is in seen. It adds to that.
+func (m *testVM) checkOwnIdentity(t *testing.T, seen map[string]bool) {
 	t.Helper()
 	before := time.Now().Unix()
 	got := strings.Fields(m.do(t, "set -e; "+assetTag+`; date +%s; cat /etc/machine-id /proc/sys/kernel/random/boot_id /sys/class/net/eth0/address
@@ -169,8 +169,8 @@ hostname; ls /dev/disk/by-id; head -c 12 /dev/urandom | base64; for k in /etc/dr
 const clockSlack = 10 // seconds
 
 // Instances of a warm image begin in its memory and share nothing of their identity. They are ordinary instances from then on.
-func TestWarmImage(t *testing.T) {
-	m, ctx := &machine{cloud: guests(t), between: func() {}}, t.Context()
+func TestWarmImageGivesEachInstanceItsOwnIdentity(t *testing.T) {
+	m, ctx := &testVM{cloud: guests(t), between: func() {}}, t.Context()
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	testutil.MustGet(m.EnableFastLaunch(ctx, &ec2.EnableFastLaunchInput{ImageId: &m.image}))(t)
 	m.killWhen(t, "warm/*/*/console.log", func() bool { return false })
@@ -180,10 +180,10 @@ func TestWarmImage(t *testing.T) {
 	}
 	seen := map[string]bool{}
 	for range 2 {
-		m.launchCopy(t, m.image)
-		m.isOwn(t, seen)
+		m.launchTimed(t, m.image)
+		m.checkOwnIdentity(t, seen)
 	}
 	testutil.MustGet(m.DisableFastLaunch(ctx, &ec2.DisableFastLaunchInput{ImageId: &m.image}))(t)
 	becomes(t, "the warm images", "[]", func() string { return fmt.Sprint(m.files(t, "warm/*")) })
-	m.sees(t, assetTag, "aureole-warm") // it lives on
+	m.awaitOutput(t, assetTag, "aureole-warm") // it lives on
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestPacker: Packer's amazon-ebs builder finds the image, makes a key and a group, launches a guest, logs in and stops it. Its template
+// TestPackerBuildsABootableImage: Packer's amazon-ebs builder finds the image, makes a key and a group, launches a guest, logs in and stops it. Its template
 // names neither subnet nor profile, which the builder sends as empty parameters. It makes an image of the instance, which
 // boots, and takes away what else it made.
-func TestPacker(t *testing.T) {
+func TestPackerBuildsABootableImage(t *testing.T) {
 	c := guests(t)
 	template, err := json.Marshal(map[string]any{
 		"region": c.Region, "custom_endpoint_ec2": c.Endpoint, "skip_region_validation": true,
@@ -42,11 +42,11 @@ func TestPacker(t *testing.T) {
 	}
 	named := []types.Filter{{Name: aws.String("name"), Values: []string{"made by packer"}}}
 	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId
-	c.machine(t)
+	c.launchVM(t)
 }
 
 // Debian's packer makes an image that has what its provisioner wrote.
-func TestPackerOfDebian(t *testing.T) {
+func TestPackerFromDebianRunsProvisioner(t *testing.T) {
 	c := guests(t)
 	// The tiny image has no scp, by which the provisioner sends its script.
 	const scp = `#!/bin/sh
@@ -65,5 +65,5 @@ chmod +x /bin/scp
 		Env: append(c.AWSEnv(), "CHECKPOINT_DISABLE=1"), Stdin: string(template), Timeout: 10 * time.Minute})
 	named := []types.Filter{{Name: aws.String("name"), Values: []string{"made by packer"}}}
 	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId
-	c.machine(t).sees(t, "cat /root/proof", "baked")
+	c.launchVM(t).awaitOutput(t, "cat /root/proof", "baked")
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// TestWithoutPrivileges starts a server that may not administer the network of its host. It says what is missing, launches
+// TestUnprivilegedServerServesOnlyObjects starts a server that may not administer the network of its host. It says what is missing, launches
 // nothing, and serves objects.
-func TestWithoutPrivileges(t *testing.T) {
+func TestUnprivilegedServerServesOnlyObjects(t *testing.T) {
 	c := startBy(t, []string{"setpriv", "--bounding-set=-net_admin,-net_bind_service", "--inh-caps=-net_admin,-net_bind_service"}, "libvirt")
 	const why = "this process may not administer the network of the host: it lacks CAP_NET_ADMIN, it lacks CAP_NET_BIND_SERVICE; run it as root"
 	says := func(s string) bool { return strings.Contains(s, why) }

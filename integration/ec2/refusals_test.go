@@ -30,7 +30,7 @@ func (c *cloud) emptyImage(t *testing.T) {
 }
 
 // What cannot be is refused with EC2's code, and nothing changes.
-func TestRefusals(t *testing.T) {
+func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 	c := start(t, "test", "--quota-instances", "6", "--quota-vcpus", "8")
 	c.emptyImage(t)
 	ctx := t.Context()
@@ -193,7 +193,7 @@ func TestRefusals(t *testing.T) {
 	if err := c.modifying(&ec2.ModifyInstanceAttributeInput{InstanceId: &kept, DisableApiStop: off})(ctx); err != nil {
 		t.Error(err)
 	}
-	c.endAll(t)
+	c.terminateAll(t)
 }
 
 func (c *cloud) starting(ids ...string) func(context.Context) error {

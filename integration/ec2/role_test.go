@@ -18,7 +18,7 @@ import (
 
 // The credentials that a guest gets may do what its role may, also after newer ones have replaced them. Policies see which version
 // of the metadata service gave them. "make roles" shows the same with the AWS CLI in the guest.
-func TestCredentialsOfRole(t *testing.T) {
+func TestGuestCredentialsHaveTheRolesPermissions(t *testing.T) {
 	c, ctx, name := guests(t, "--role-rotation", "200ms"), t.Context(), aws.String("web")
 	roles := iam.New(iam.Options{Region: c.Region, BaseEndpoint: &c.Endpoint, Credentials: c.Client.Options().Credentials})
 	testutil.MustGet(roles.CreateRole(ctx, &iam.CreateRoleInput{RoleName: name, AssumeRolePolicyDocument: aws.String(

@@ -61,11 +61,11 @@ func quantile(d []time.Duration, percent int) time.Duration {
 	return d[min(len(d)*percent/100, len(d)-1)].Round(10 * time.Microsecond)
 }
 
-// question asks something of the cloud and tells how many answers there were.
-type question func(context.Context, *ec2.Client) (int, error)
+// describeCall asks something of the cloud and tells how many answers there were.
+type describeCall func(context.Context, *ec2.Client) (int, error)
 
 // ask asks a question n times and reports how long that took. Every answer must have want items.
-func (c *cloud) ask(t *testing.T, what string, n, want int, q question) {
+func (c *cloud) ask(t *testing.T, what string, n, want int, q describeCall) {
 	t.Helper()
 	watch := &stopwatch{}
 	client := ec2.New(c.Client.Options(), func(o *ec2.Options) { o.HTTPClient = watch })
@@ -106,7 +106,7 @@ func (c *cloud) describeAll(t *testing.T, n, total, batch int, id string) {
 	filter := func(name, value string) []types.Filter {
 		return []types.Filter{{Name: aws.String(name), Values: []string{value}}}
 	}
-	instances := func(in ec2.DescribeInstancesInput) question {
+	instances := func(in ec2.DescribeInstancesInput) describeCall {
 		return func(ctx context.Context, cl *ec2.Client) (int, error) {
 			out, err := cl.DescribeInstances(ctx, &in)
 			if err != nil {
@@ -175,8 +175,8 @@ func (c *cloud) describeAll(t *testing.T, n, total, batch int, id string) {
 	})
 }
 
-// launchOnes launches single instances beside those that are there, and reports how long until each was accepted and running.
-func (c *cloud) launchOnes(t *testing.T, n int) {
+// launchSingly launches single instances beside those that are there, and reports how long until each was accepted and running.
+func (c *cloud) launchSingly(t *testing.T, n int) {
 	t.Helper()
 	watch := &stopwatch{}
 	client := ec2.New(c.Client.Options(), func(o *ec2.Options) { o.HTTPClient = watch })

@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	instances = flag.Int("instances", 60, "how many instances TestManyInstances launches")
-	questions = flag.Int("questions", 5, "how often TestManyInstances asks each question")
+	instances      = flag.Int("instances", 60, "how many instances TestManyInstances launches")
+	describeRounds = flag.Int("questions", 5, "how often TestManyInstances repeats each Describe call")
 )
 
 // Instances without guests, by the in-memory driver: they go through everything but the guest itself.
@@ -78,20 +78,20 @@ func TestManyInstances(t *testing.T) {
 	}
 	before := rss(c.PID())
 	c.rest(t)
-	c.describeAll(t, *questions, total, each, id)
-	c.launchOnes(t, max(1, *questions/2))
+	c.describeAll(t, *describeRounds, total, each, id)
+	c.launchSingly(t, max(1, *describeRounds/2))
 	memory := rss(c.PID())
 
 	begin = time.Now()
-	c.endAll(t)
-	t.Logf("%d instances: accepted %.0f/s, running %.0f/s, memory of the server %d MiB, %d MiB after all questions, terminated %.0f/s",
+	c.terminateAll(t)
+	t.Logf("%d instances: accepted %.0f/s, running %.0f/s, memory of the server %d MiB, %d MiB after all Describe calls, terminated %.0f/s",
 		total, float64(total)/accepted.Seconds(), float64(total)/running.Seconds(), before>>20, memory>>20, float64(total)/time.Since(begin).Seconds())
 }
 
 // rest reports what the server does while nobody asks it anything.
 func (c *cloud) rest(t *testing.T) {
 	t.Helper()
-	pause := min(10*time.Second, time.Duration(*questions)*200*time.Millisecond)
+	pause := min(10*time.Second, time.Duration(*describeRounds)*200*time.Millisecond)
 	before, err := c.Usage()
 	if err != nil {
 		t.Fatal(err)
@@ -149,7 +149,7 @@ func rss(pid int) int64 {
 }
 
 // A server that is killed and started again finds many instances as they are, answers for them at once, and uses little for that.
-func TestRestartOfMany(t *testing.T) {
+func TestRestartKeepsManyInstances(t *testing.T) {
 	c := start(t, "test")
 	c.emptyImage(t)
 	for left := *instances; left > 0; left -= 100 {
@@ -191,5 +191,5 @@ func TestRestartOfMany(t *testing.T) {
 	}
 	t.Logf("%d instances after kill -9: ready after %v, the next one runs after %v; server CPU %v, peak memory %d MiB",
 		*instances, ready, launched, used.CPU, used.PeakRSS>>20)
-	c.endAll(t)
+	c.terminateAll(t)
 }

@@ -110,16 +110,16 @@ func (a *attacker) once(ctx context.Context, request string, body []byte, slow b
 	a.opened.Add(1)
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	defer func() { _ = c.Close() }()
-	answer := make([]byte, 32<<10)
+	response := make([]byte, 32<<10)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for first := true; ; first = false {
-			n, err := c.Read(answer)
+			n, err := c.Read(response)
 			if err != nil {
 				return
 			}
-			if first && bytes.HasPrefix(answer[:n], []byte("HTTP/1.1 503")) {
+			if first && bytes.HasPrefix(response[:n], []byte("HTTP/1.1 503")) {
 				a.refused.Add(1)
 			}
 			if slow {

@@ -25,11 +25,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-var siegeTime = flag.Duration("siege", 0, "how long TestSiege attacks; then it also wants a p99 under a second. 0 is a few seconds without")
+var siegeTime = flag.Duration("siege", 0, "how long TestSignedRequestsAreServedUnderAttack attacks; then it also wants a p99 under a second. 0 is a few seconds without")
 
-// TestSiege: a server with 512 descriptors and 1 GiB of memory goes on answering signed requests while one address without a key, and a guest,
+// TestSignedRequestsAreServedUnderAttack: a server with 512 descriptors and 1 GiB of memory goes on answering signed requests while one address without a key, and a guest,
 // do their worst.
-func TestSiege(t *testing.T) {
+func TestSignedRequestsAreServedUnderAttack(t *testing.T) {
 	// The attackers share processors with the server here, which they would not do elsewhere: it goes first.
 	const limit = `ulimit -n 512 && { [ "$0" = none ] || echo $$ >"$0"; } && exec nice -n -10 "$@"`
 	c := startBy(t, []string{"sh", "-c", limit, memoryGroup(t, 1<<30)}, "libvirt")
@@ -58,9 +58,9 @@ func TestSiege(t *testing.T) {
 	a.start(attack)
 	var opened, refused int
 	attackers.Go(func() {
-		said := sh.try(fmt.Sprintf(`/root/greedy $(ip route | awk '/^default/ {print $3}') %v`, length*5/4))
-		if _, err := fmt.Sscan(said, &opened, &refused); err != nil {
-			t.Errorf("the guest says %q", said)
+		output := sh.try(fmt.Sprintf(`/root/greedy $(ip route | awk '/^default/ {print $3}') %v`, length*5/4))
+		if _, err := fmt.Sscan(output, &opened, &refused); err != nil {
+			t.Errorf("the guest says %q", output)
 		}
 	})
 	time.Sleep(length / 4) // until they hold all that they get
@@ -70,7 +70,7 @@ func TestSiege(t *testing.T) {
 
 	slices.Sort(took)
 	if len(took) < 20 {
-		t.Fatalf("only %d signed requests were answered; %v", len(took), failed)
+		t.Fatalf("only %d signed requests got a response; %v", len(took), failed)
 	}
 	p99 := took[len(took)*99/100]
 	use, err := c.Usage()

@@ -14,7 +14,7 @@ import (
 
 // A server that is told to log everything says of each start of an instance how long every part of it took, from the call to the
 // report that it runs. The parts make up the whole.
-func TestStepsOfAStart(t *testing.T) {
+func TestStartLogsTheDurationOfEachStep(t *testing.T) {
 	c := guests(t, "--log-level", "debug")
 	for range 4 { // the first fetches the image, the others find it on the host
 		id := aws.ToString(c.run(t, nil)[0].InstanceId)

@@ -20,7 +20,7 @@ const seen = 2 * time.Second
 
 // A guest that ends by itself, or is ended by somebody else, shows within two seconds, with the reason; and it can be
 // started again.
-func TestEnds(t *testing.T) {
+func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "ends")
 	with := func(behavior types.ShutdownBehavior) (string, string) {

@@ -16,7 +16,7 @@ import (
 
 // Terraform's provider makes a real guest, which ssh reaches; opens a port of it while it runs; gives it another type, over which
 // its disk is kept; and takes everything away.
-func TestTerraform(t *testing.T) {
+func TestTerraformManagesAGuest(t *testing.T) {
 	c := guests(t)
 	_, secret, err := ed25519.GenerateKey(nil)
 	if err != nil {
@@ -72,7 +72,7 @@ func TestTerraform(t *testing.T) {
 }
 
 // Terraform's provider makes volumes, snapshots and images, grows the volumes in place, and takes everything away.
-func TestTerraformDisks(t *testing.T) {
+func TestTerraformManagesVolumesAndImages(t *testing.T) {
 	c := guests(t)
 	tf := harness.NewTerraform(t, c.Server, "testdata/terraform/disks.tf")
 	tf.Vars["image"], tf.Vars["size"] = c.image, 2

@@ -56,7 +56,7 @@ func (c *cloud) vpc(t *testing.T, cidr, subnet string) (subnetID, group string) 
 }
 
 // Two VPCs of the same addresses: each guest is who it is in its own, and sees nothing of the other.
-func TestApart(t *testing.T) {
+func TestVPCsAreIsolated(t *testing.T) {
 	c := guests(t)
 	key, _ := c.keyAndGroup(t, "apart")
 	web := base64.StdEncoding.EncodeToString([]byte("#!/bin/sh\nmkdir -p /root/www\nimds meta-data/instance-id >/root/www/index.html\nhttpd -p 7000 -h /root/www\n"))
@@ -89,13 +89,13 @@ func TestApart(t *testing.T) {
 		t.Errorf("from the other VPC its peer is reached: %q", got)
 	}
 	if got := twoShell.try("ping -c 2 -W 1 10.9.1.20"); !strings.Contains(got, "100% packet loss") {
-		t.Errorf("from the other VPC its peer answers: %s", got)
+		t.Errorf("the peer in the other VPC responded: %s", got)
 	}
 	c.noLeaks(t)
 }
 
 // Ten instances in one call: all or none, each itself.
-func TestTen(t *testing.T) {
+func TestOneCallLaunchesTenDistinctGuests(t *testing.T) {
 	const n = 10
 	c := guests(t)
 	made := c.run(t, func(in *ec2.RunInstancesInput) {

@@ -16,7 +16,7 @@ import (
 
 // An instance gets the volumes that it is launched with: the guest finds each by its id, what it writes is there after a stop,
 // and at the end those go that are to go. The others stay until they are deleted.
-func TestVolumes(t *testing.T) {
+func TestLaunchVolumesFollowTheirMappings(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "volumes")
 	made := c.run(t, func(in *ec2.RunInstancesInput) {

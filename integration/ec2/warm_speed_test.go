@@ -24,18 +24,18 @@ var (
 
 // TestWarmSpeed compares launches of one image, cold and warm in turns. See "make warm".
 func TestWarmSpeed(t *testing.T) {
-	m := &machine{cloud: guests(t), between: func() {}}
+	m := &testVM{cloud: guests(t), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	var cold, warm []time.Duration
 	for range *warmRounds {
 		testutil.MustGet(m.CLI("image", "warm", m.image))(t)
-		warm = append(warm, m.launchCopy(t, m.image).Round(time.Millisecond))
-		m.sees(t, assetTag, "aureole-warm")
-		m.endAll(t)
+		warm = append(warm, m.launchTimed(t, m.image).Round(time.Millisecond))
+		m.awaitOutput(t, assetTag, "aureole-warm")
+		m.terminateAll(t)
 		testutil.MustGet(m.DisableFastLaunch(t.Context(), &ec2.DisableFastLaunchInput{ImageId: &m.image}))(t)
-		cold = append(cold, m.launchCopy(t, m.image).Round(time.Millisecond))
-		m.sees(t, assetTag, m.id)
-		m.endAll(t)
+		cold = append(cold, m.launchTimed(t, m.image).Round(time.Millisecond))
+		m.awaitOutput(t, assetTag, m.id)
+		m.terminateAll(t)
 	}
 	slices.Sort(cold)
 	slices.Sort(warm)
@@ -45,17 +45,17 @@ func TestWarmSpeed(t *testing.T) {
 	}
 }
 
-// TestWarmCopies checks that many copies share no identity, and measures the memory that each has for itself.
-func TestWarmCopies(t *testing.T) {
-	m := &machine{cloud: guests(t, "--vcpu-overcommit", "200", "--host-memory", "1TiB"), between: func() {}}
+// TestWarmInstancesShareNoIdentity checks that many copies share no identity, and measures the memory that each has for itself.
+func TestWarmInstancesShareNoIdentity(t *testing.T) {
+	m := &testVM{cloud: guests(t, "--vcpu-overcommit", "200", "--host-memory", "1TiB"), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
 	seen, private := map[string]bool{}, 0
 	for range *warmCopies {
-		m.launchCopy(t, m.image)
-		m.isOwn(t, seen)
+		m.launchTimed(t, m.image)
+		m.checkOwnIdentity(t, seen)
 	}
-	for _, id := range m.machines() {
+	for _, id := range m.domains() {
 		pid := strings.TrimSpace(string(testutil.MustGet(os.ReadFile("/run/libvirt/qemu/" + id + ".pid"))(t)))
 		for line := range strings.Lines(string(testutil.MustGet(os.ReadFile("/proc/" + pid + "/smaps_rollup"))(t))) {
 			if strings.HasPrefix(line, "Private_") {
@@ -70,41 +70,41 @@ func TestWarmCopies(t *testing.T) {
 }
 
 // An image of a copy can be warmed in turn, and a launch survives the death of the server.
-func TestWarmAgain(t *testing.T) {
-	m, ctx, seen := &machine{cloud: guests(t), between: func() {}}, t.Context(), map[string]bool{}
+func TestWarmInstanceCanBeImagedAndWarmedAgain(t *testing.T) {
+	m, ctx, seen := &testVM{cloud: guests(t), between: func() {}}, t.Context(), map[string]bool{}
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
-	m.launchCopy(t, m.image)
-	m.isOwn(t, seen)
+	m.launchTimed(t, m.image)
+	m.checkOwnIdentity(t, seen)
 	volume := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(1)})
-	m.scribble(t, volume, 0)
+	m.writeRandom(t, volume, 0)
 	m.detach(t, volume)
 
 	m.do(t, "echo kept >/root/note; sync")
 	image := *testutil.MustGet(m.CreateImage(ctx, &ec2.CreateImageInput{InstanceId: &m.id, Name: new("of a copy"), NoReboot: new(true)}))(t).ImageId
 	m.awaitImage(t, image)
 	testutil.MustGet(m.CLI("image", "warm", image))(t)
-	m.launchCopy(t, image)
-	m.isOwn(t, seen)
-	m.sees(t, "cat /root/note", "kept")
+	m.launchTimed(t, image)
+	m.checkOwnIdentity(t, seen)
+	m.awaitOutput(t, "cat /root/note", "kept")
 
 	m.between = func() { m.killWhen(t, "instances/*/restoring", m.is(t, "running")) }
-	m.launchCopy(t, image) // which boots if its memory was not complete
+	m.launchTimed(t, image) // which boots if its memory was not complete
 }
 
 // Memory that has changed on the host is never run. The image is warmed again, and stays warm over a restart of the server.
-func TestWarmDamage(t *testing.T) {
-	m := &machine{cloud: guests(t), between: func() {}}
+func TestWarmMemoryIsNotRunIfDamaged(t *testing.T) {
+	m := &testVM{cloud: guests(t), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")
 	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
 	f := testutil.MustGet(os.OpenFile(m.files(t, "warm/*/*/memory")[0], os.O_WRONLY, 0))(t)
 	testutil.MustGet(f.WriteAt([]byte("damage"), 300<<20))(t)
 	testutil.MustGet(0, f.Close())(t)
-	m.launchCopy(t, m.image)
-	m.sees(t, assetTag, m.id)
+	m.launchTimed(t, m.image)
+	m.awaitOutput(t, assetTag, m.id)
 	becomes(t, "the warm images", "1", func() string { return strconv.Itoa(len(m.files(t, "warm/*/*/state"))) })
 	m.Kill()
 	testutil.MustGet(0, m.Start())(t)
-	m.launchCopy(t, m.image)
-	m.isOwn(t, map[string]bool{})
+	m.launchTimed(t, m.image)
+	m.checkOwnIdentity(t, map[string]bool{})
 }

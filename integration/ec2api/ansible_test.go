@@ -11,14 +11,14 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestAnsible: the modules of Ansible's collection amazon.aws make a VPC with an instance, find nothing to change when they are run
+// TestAnsibleManagesAVPCAndAnInstance: the modules of Ansible's collection amazon.aws make a VPC with an instance, find nothing to change when they are run
 // again, read all there is and is not, and take everything away.
-func TestAnsible(t *testing.T) {
+func TestAnsibleManagesAVPCAndAnInstance(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("a"))
 	importEmpty(t, s)
 	c := root(s)
 	f := &fixture{t: t, s: s}
-	t.Cleanup(func() { f.endAll(c) })
+	t.Cleanup(func() { f.terminateAll(c) })
 	before := everything(t, c)
 	play := func(tag, want string) {
 		t.Helper()
@@ -38,7 +38,7 @@ func TestAnsible(t *testing.T) {
 }
 
 // ec2_vol, ec2_snapshot and ec2_ami make, find again, change and remove a volume, a snapshot and an image.
-func TestAnsibleDisks(t *testing.T) {
+func TestAnsibleManagesVolumesAndImages(t *testing.T) {
 	f := newFixture(t)
 	harness.Run(t, harness.Command{Path: harness.Tool(t, "ansible-playbook"), Args: []string{"testdata/ansible/disks.yml"},
 		Env: append(f.s.AWSEnv(), "INSTANCE="+f.names["running"]), Timeout: 10 * time.Minute})

@@ -53,9 +53,9 @@ func actions(t *testing.T) (built, unsupported []string) {
 	return built, unsupported
 }
 
-// TestEveryActionRefuses: whatever action it is, what is wrong with a request is said in the words of EC2, and never by a
+// TestEveryActionRefusesBadInput: whatever action it is, what is wrong with a request is said in the words of EC2, and never by a
 // failure of the server.
-func TestEveryActionRefuses(t *testing.T) {
+func TestEveryActionRefusesBadInput(t *testing.T) {
 	c := caller{t, start(t)}
 	signer := c.signer("us-east-1", "ec2")
 	ask := func(form string) (int, string, string) {
@@ -100,8 +100,8 @@ func TestEveryActionRefuses(t *testing.T) {
 	}
 }
 
-// TestUsers: a user that is made by itself has an account of its own, and in it another default VPC.
-func TestUsers(t *testing.T) {
+// TestSeparateAccountHasItsOwnDefaultVPC: a user that is made by itself has an account of its own, and in it another default VPC.
+func TestSeparateAccountHasItsOwnDefaultVPC(t *testing.T) {
 	s := start(t)
 	if out, err := s.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000000", "--secret-key", "evesecretevesecretevesecret0"); err != nil {
 		t.Fatal(err, out)

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestCLI runs both generations of the AWS CLI.
-func TestCLI(t *testing.T) {
+// TestCLIManagesResources runs both generations of the AWS CLI.
+func TestCLIManagesResources(t *testing.T) {
 	s := start(t)
 	for _, name := range harness.AWSCLIs() {
 		t.Run(name, func(t *testing.T) {
@@ -59,8 +59,8 @@ func TestCLI(t *testing.T) {
 	}
 }
 
-// TestPython runs boto3 and, with signatures of Version 2 and its own old API version, boto.
-func TestPython(t *testing.T) {
+// TestBotoManagesResources runs boto3 and, with signatures of Version 2 and its own old API version, boto.
+func TestBotoManagesResources(t *testing.T) {
 	s := start(t)
 	for _, tc := range []struct{ name, python, script string }{
 		{"boto3", harness.Tool(t, "python"), "python/boto3_ec2.py"},

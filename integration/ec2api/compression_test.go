@@ -11,7 +11,7 @@ import (
 )
 
 // Answers are compressed for those who say that they take it, when that makes them small; others get the same text.
-func TestPackedAnswers(t *testing.T) {
+func TestResponsesAreCompressedOnRequest(t *testing.T) {
 	c := caller{t, startTest(t)}
 	now := time.Now()
 	ask := func(form, encoding string) (text []byte, packed bool) {
@@ -56,6 +56,6 @@ func TestPackedAnswers(t *testing.T) {
 		t.Errorf("gzip was asked for: packed %v, %d bytes instead of %d", packed, len(text), len(plain))
 	}
 	if _, packed := ask(small, "gzip"); packed {
-		t.Error("a small answer was packed")
+		t.Error("a small response was compressed")
 	}
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// TestConsoleAfterTheEnd: the last 64 KiB of a console outlive their instance, also a server that starts anew, and nothing else
+// TestConsoleOutputOutlivesItsInstance: the last 64 KiB of a console outlive their instance, also a server that starts anew, and nothing else
 // of it does. Machines without guests write nothing, so the test does it for them.
-func TestConsoleAfterTheEnd(t *testing.T) {
+func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("c"))
 	f := &fixture{t: t, s: s, names: map[string]string{}}
 	f.image()
@@ -24,16 +24,16 @@ func TestConsoleAfterTheEnd(t *testing.T) {
 		f.names[name] = *ok[ec2.RunInstancesOutput](t)(c.RunInstances(ctx, &ec2.RunInstancesInput{
 			ImageId: aws.String(f.names["image"]), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)})).Instances[0].InstanceId
 	}
-	t.Cleanup(func() { f.endAll(c) })
+	t.Cleanup(func() { f.terminateAll(c) })
 	f.await(c, map[string]types.InstanceStateName{"talks": "running", "silent": "running"})
 	machines := filepath.Join(s.Data[0], "machines")
 	log := filepath.Join(machines, "instances", f.names["talks"], "console.log")
-	said := strings.Repeat("a line of a guest\n", 5000) + "the last line\n"
+	written := strings.Repeat("a line of a guest\n", 5000) + "the last line\n"
 	then := time.Now().Add(-time.Minute).Truncate(time.Second)
 	if err := os.MkdirAll(filepath.Dir(log), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{log + ".0": "older\n", log: said} {
+	for name, text := range map[string]string{log + ".0": "older\n", log: written} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +41,7 @@ func TestConsoleAfterTheEnd(t *testing.T) {
 	if err := os.Chtimes(log, then, then); err != nil {
 		t.Fatal(err)
 	}
-	want := said[len(said)-64<<10:]
+	want := written[len(written)-64<<10:]
 	look := func(when string) {
 		t.Helper()
 		for name, want := range map[string]string{"talks": want, "silent": ""} {
@@ -80,8 +80,8 @@ func TestConsoleAfterTheEnd(t *testing.T) {
 	}
 }
 
-// TestEndsWithoutItsConsole: an instance ends, too, when its console cannot be kept.
-func TestEndsWithoutItsConsole(t *testing.T) {
+// TestInstanceTerminatesIfConsoleCannotBeSaved: an instance ends, too, when its console cannot be kept.
+func TestInstanceTerminatesIfConsoleCannotBeSaved(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("e"))
 	f := &fixture{t: t, s: s, names: map[string]string{}}
 	f.image()
@@ -89,7 +89,7 @@ func TestEndsWithoutItsConsole(t *testing.T) {
 	id := *ok[ec2.RunInstancesOutput](t)(c.RunInstances(ctx, &ec2.RunInstancesInput{
 		ImageId: aws.String(f.names["image"]), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)})).Instances[0].InstanceId
 	f.names["one"] = id
-	t.Cleanup(func() { f.endAll(c) })
+	t.Cleanup(func() { f.terminateAll(c) })
 	f.await(c, map[string]types.InstanceStateName{"one": "running"})
 	machines := filepath.Join(s.Data[0], "machines")
 	log := filepath.Join(machines, "instances", id, "console.log")
@@ -110,6 +110,6 @@ func TestEndsWithoutItsConsole(t *testing.T) {
 		t.Errorf("output %q", aws.ToString(out.Output))
 	}
 	if _, err := os.Stat(filepath.Dir(log)); !os.IsNotExist(err) {
-		t.Errorf("its folder is left: %v", err)
+		t.Errorf("the directory of the terminated instance was not removed: %v", err)
 	}
 }

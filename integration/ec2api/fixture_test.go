@@ -22,13 +22,13 @@ import (
 
 // fixture is an account with something of everything that EC2 has, another one with the like, and a user without permissions.
 type fixture struct {
-	t      *testing.T
-	s      *harness.Server
-	owner  *wire.Signer
-	eve    *wire.Signer // of another account
-	nobody *wire.Signer // a user of the owner's account
-	names  map[string]string
-	looks  []string // requests that see everything
+	t                *testing.T
+	s                *harness.Server
+	owner            *wire.Signer
+	eve              *wire.Signer // of another account
+	nobody           *wire.Signer // a user of the owner's account
+	names            map[string]string
+	describeRequests []string // requests that see everything
 }
 
 const (
@@ -250,7 +250,7 @@ func (f *fixture) instances(c *ec2.Client) {
 	n["free"] = *ok[ec2.DescribeVolumesOutput](t)(c.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{Filters: []types.Filter{filter("status", "available")}})).Volumes[0].VolumeId
 	t.Cleanup(func() {
 		if f.s.Running() {
-			f.endAll(c)
+			f.terminateAll(c)
 		}
 	})
 }
@@ -273,8 +273,8 @@ func (f *fixture) await(c *ec2.Client, want map[string]types.InstanceStateName) 
 	}
 }
 
-// endAll terminates the instances of an account.
-func (f *fixture) endAll(c *ec2.Client) {
+// terminateAll terminates the instances of an account.
+func (f *fixture) terminateAll(c *ec2.Client) {
 	ctx := context.WithoutCancel(f.t.Context()) // which is over in a cleanup
 	out, err := c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{Filters: []types.Filter{filter("instance-state-name", "pending", "running", "stopping", "stopped")}})
 	if err != nil {
@@ -337,23 +337,23 @@ func (f *fixture) quiet() {
 	for _, a := range built {
 		if strings.HasPrefix(a, "Describe") && !constant[a] {
 			if reply, _ := f.ask(t, f.owner, "Action="+a); reply.Status == 200 {
-				f.looks = append(f.looks, "Action="+a)
+				f.describeRequests = append(f.describeRequests, "Action="+a)
 			}
 		}
 	}
 	for _, a := range []string{"enableDnsSupport", "enableDnsHostnames"} {
-		f.looks = append(f.looks, f.fill(t, "Action=DescribeVpcAttribute&VpcId={vpc}&Attribute="+a))
+		f.describeRequests = append(f.describeRequests, f.fill(t, "Action=DescribeVpcAttribute&VpcId={vpc}&Attribute="+a))
 	}
 	for _, id := range []string{"{running}", "{stopped}", "{kept}"} {
 		for _, a := range []string{"instanceType", "userData", "disableApiTermination", "disableApiStop", "instanceInitiatedShutdownBehavior", "ebsOptimized"} {
-			f.looks = append(f.looks, f.fill(t, "Action=DescribeInstanceAttribute&InstanceId="+id+"&Attribute="+a))
+			f.describeRequests = append(f.describeRequests, f.fill(t, "Action=DescribeInstanceAttribute&InstanceId="+id+"&Attribute="+a))
 		}
 	}
-	f.looks = append(f.looks, f.fill(t, "Action=DescribeImageAttribute&ImageId={image}&Attribute=launchPermission"),
+	f.describeRequests = append(f.describeRequests, f.fill(t, "Action=DescribeImageAttribute&ImageId={image}&Attribute=launchPermission"),
 		f.fill(t, "Action=DescribeInstanceCreditSpecifications&InstanceId.1={running}"), "Action=DescribeInstanceStatus&IncludeAllInstances=true")
-	f.looks = append(f.looks, f.fill(t, "Action=DescribeLaunchTemplateVersions&LaunchTemplateId={lt}"))
-	if len(f.looks) < 40 {
-		t.Fatalf("only %d looks", len(f.looks))
+	f.describeRequests = append(f.describeRequests, f.fill(t, "Action=DescribeLaunchTemplateVersions&LaunchTemplateId={lt}"))
+	if len(f.describeRequests) < 40 {
+		t.Fatalf("only %d looks", len(f.describeRequests))
 	}
 	deadline := time.Now().Add(time.Minute)
 	for before := f.state(t); ; { // instances are checked for some seconds

@@ -16,7 +16,7 @@ func filter(name string, values ...string) types.Filter {
 	return types.Filter{Name: &name, Values: values}
 }
 
-func TestGoSDK(t *testing.T) {
+func TestGoSDKManagesResources(t *testing.T) {
 	s := start(t)
 	c, ctx := root(s), t.Context()
 
@@ -160,8 +160,8 @@ func TestGoSDK(t *testing.T) {
 	})
 }
 
-// TestRestart: what was answered is there after a kill.
-func TestRestart(t *testing.T) {
+// TestAcknowledgedChangesSurviveAKill: what was answered is there after a kill.
+func TestAcknowledgedChangesSurviveAKill(t *testing.T) {
 	s := start(t)
 	c, ctx := root(s), t.Context()
 	for i := range 5 {

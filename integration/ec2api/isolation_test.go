@@ -16,10 +16,10 @@ var (
 	varying     = regexp.MustCompile(`(?i)<requestId>[^<]*|[0-9a-f]{17}|[0-9]{12}|20[0-9-]{8}T[0-9:.]+Z`)
 )
 
-// TestIsolation: a second account that has the same things sends every request of the tables of refusals, which every built
+// TestAccountsAreIsolated: a second account that has the same things sends every request of the tables of refusals, which every built
 // action must have. Each id in a request is replaced by that of the first account's thing: one at a time, and all together. The
 // answer is the same as for an id that does not exist, it shows nothing of the first account, and nothing there changes.
-func TestIsolation(t *testing.T) {
+func TestAccountsAreIsolated(t *testing.T) {
 	victim := newFixture(t)
 	victim.disks()
 	victim.storedImage()
@@ -43,7 +43,7 @@ func TestIsolation(t *testing.T) {
 		}
 		return varying.ReplaceAllString(string(reply.Body), "")
 	}
-	for _, form := range victim.looks {
+	for _, form := range victim.describeRequests {
 		ask(form)
 	}
 	tables := allRefusals()

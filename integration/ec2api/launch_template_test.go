@@ -51,7 +51,7 @@ func TestLaunchTemplates(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("permissions", f.templatePermissions)
-	f.endAll(c) // for the quota
+	f.terminateAll(c) // for the quota
 	origin := "aws:ec2launchtemplate:id=" + id + " aws:ec2launchtemplate:version="
 
 	t.Run("a request overrides its template", func(t *testing.T) {

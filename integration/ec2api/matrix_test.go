@@ -66,7 +66,7 @@ func (p *parameters) broken(good string) []bad {
 	}
 	for name, kind := range p.kinds {
 		switch {
-		case name == "DryRun": // which TestRefusals knows
+		case name == "DryRun": // which TestInvalidRequestsChangeNothing knows
 		case kind == "Bool" || kind == "Int":
 			out = append(out, bad{beside(name, "perhaps"), "InvalidParameterValue", ""})
 		case name == "ClientToken":
@@ -130,7 +130,7 @@ var (
 
 // TestRefusalsAreComplete: every action that is built has rows of each kind of bad input that it can be sent: by the model, what
 // is required and missed, and ids that are malformed and of nothing; pages, tags and attributes; by the lists above, what is over a
-// quota, in a wrong state or contradictory. (TestRefusals makes those of ids that are not owned, of types, of client tokens,
+// quota, in a wrong state or contradictory. (TestInvalidRequestsChangeNothing makes those of ids that are not owned, of types, of client tokens,
 // unknown parameters, filters and permissions for every action by itself.)
 func TestRefusalsAreComplete(t *testing.T) {
 	built, _ := actions(t)
@@ -232,7 +232,7 @@ func TestCodesHaveSources(t *testing.T) {
 		use(kind, k.absent)
 	}
 	for code := range unused {
-		if code != "DhcpOptionsLimitExceeded" && code != "CidrLimitExceeded" && code != "FilterLimitExceeded" { // of TestQuotas
+		if code != "DhcpOptionsLimitExceeded" && code != "CidrLimitExceeded" && code != "FilterLimitExceeded" { // of TestQuotasAreEnforced
 			t.Errorf("no row expects %s", code)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 )
 
 // An image that cannot be warmed says why.
-func TestFastLaunchFails(t *testing.T) {
+func TestFailedFastLaunchReportsItsReason(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("w"))
 	image := importEmpty(t, s)
 	for kind, want := range map[string]string{"t3.nano": "have no guests", "m5.4xlarge": "at most 16384 MiB", "none": "Invalid value"} {
@@ -31,7 +31,7 @@ func TestForcedStopDropsMemory(t *testing.T) {
 		BlockDeviceMappings: []types.BlockDeviceMapping{{DeviceName: new("/dev/sda1"), Ebs: &types.EbsBlockDevice{Encrypted: new(true)}}},
 	})).Instances[0]
 	f, all := &fixture{t: t, s: s, names: map[string]string{"it": *i.InstanceId}}, []string{*i.InstanceId}
-	t.Cleanup(func() { f.endAll(c) })
+	t.Cleanup(func() { f.terminateAll(c) })
 	same(t, "true", *i.HibernationOptions.Configured)
 	f.await(c, map[string]types.InstanceStateName{"it": "running"})
 	ok[ec2.StopInstancesOutput](t)(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: all, Hibernate: new(true)}))

@@ -10,13 +10,13 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// TestLaunchOptions: what SDKs and Terraform's provider send of options that are seldom looked at is known, and comes back.
-func TestLaunchOptions(t *testing.T) {
+// TestRareLaunchOptionsRoundTrip: what SDKs and Terraform's provider send of options that are seldom looked at is known, and comes back.
+func TestRareLaunchOptionsRoundTrip(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("o"))
 	image := importEmpty(t, s)
 	c, ctx := root(s), t.Context()
 	f := &fixture{t: t, s: s}
-	t.Cleanup(func() { f.endAll(c) })
+	t.Cleanup(func() { f.terminateAll(c) })
 	run := &ec2.RunInstancesInput{
 		ImageId: &image, InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1),
 		NetworkPerformanceOptions: &types.InstanceNetworkPerformanceOptionsRequest{BandwidthWeighting: types.InstanceBandwidthWeightingDefault},

@@ -13,14 +13,14 @@ import (
 // policy gives the user without permissions one policy, in place of the one before.
 func (f *fixture) policy(t *testing.T, statements ...string) {
 	t.Helper()
-	text := `{"Version": "2012-10-17", "Statement": [` + f.fill2(strings.Join(statements, ", ")) + `]}`
+	text := `{"Version": "2012-10-17", "Statement": [` + f.fillPolicy(strings.Join(statements, ", ")) + `]}`
 	if _, err := f.s.IAM("PutUserPolicy", "UserName", "nobody", "PolicyName", "test", "PolicyDocument", text); err != nil {
 		t.Fatal(err, text)
 	}
 }
 
-// fill2 puts ids into the places <name> of a policy, and ARN, the beginning of all ARNs of the account.
-func (f *fixture) fill2(text string) string {
+// fillPolicy puts ids into the places <name> of a policy, and ARN, the beginning of all ARNs of the account.
+func (f *fixture) fillPolicy(text string) string {
 	text = strings.ReplaceAll(text, "ARN:", "arn:aws:ec2:us-east-1:"+f.names["account"]+":")
 	for name, value := range f.names {
 		text = strings.ReplaceAll(text, "<"+name+">", value)
@@ -48,9 +48,9 @@ func statement(effect, action, resource string, conditions ...string) string {
 // launchRights are what a launch needs beside the instance.
 var launchRights = allow("ec2:RunInstances", "ARN:subnet/* ARN:security-group/* ARN:network-interface/* ARN:volume/* ARN:key-pair/* arn:aws:ec2:us-east-1::image/*")
 
-// TestPermissions: policies are about single resources, their tags and what a request asks for, as AWS's Service Authorization
+// TestPoliciesApplyToResourcesAndTags: policies are about single resources, their tags and what a request asks for, as AWS's Service Authorization
 // Reference has it. Allowed calls are dry runs, so that every case finds the same.
-func TestPermissions(t *testing.T) {
+func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 	f := newFixture(t)
 	c := root(f.s)
 	ok[ec2.CreateTagsOutput](t)(c.CreateTags(t.Context(), &ec2.CreateTagsInput{Resources: []string{f.names["running"], f.names["vpc"], f.names["key"]}, Tags: []types.Tag{tag("Team", "blue")}}))
@@ -278,7 +278,7 @@ func TestPermissions(t *testing.T) {
 		{"CreateSecurityGroup&GroupName=a&GroupDescription=a&VpcId={vpc}", "is not authorized to perform: ec2:CreateSecurityGroup on resource: ARN:security-group/* because no identity-based policy allows the ec2:CreateSecurityGroup action. Encoded authorization failure message: "},
 		{"DescribeVpcs", "User: arn:aws:iam::<account>:user/nobody is not authorized to perform: ec2:DescribeVpcs because no identity-based policy allows the ec2:DescribeVpcs action"},
 	} {
-		if _, a := f.ask(t, f.nobody, f.fill(t, "Action="+tc.form)); !strings.Contains(a.Message, f.fill2(tc.says)) {
+		if _, a := f.ask(t, f.nobody, f.fill(t, "Action="+tc.form)); !strings.Contains(a.Message, f.fillPolicy(tc.says)) {
 			t.Errorf("%s: %s", tc.form, a.Message)
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestQuotas fills each quota, with the numbers that are configured, and asks for one more.
-func TestQuotas(t *testing.T) {
+// TestQuotasAreEnforced fills each quota, with the numbers that are configured, and asks for one more.
+func TestQuotasAreEnforced(t *testing.T) {
 	args := []string{"--hypervisor", "off"}
 	for _, q := range strings.Fields(`vpcs=3 cidrs-per-vpc=2 subnets-per-vpc=2 security-groups-per-vpc=2 rules-per-security-group=2 security-groups-per-interface=1
 		network-interfaces=2 addresses-per-interface=2 elastic-ips=1 internet-gateways=2 route-tables-per-vpc=2 routes-per-table=1 network-acls-per-vpc=2 entries-per-network-acl=1 dhcp-options=1`) {

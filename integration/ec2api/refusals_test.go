@@ -143,7 +143,7 @@ func (f *fixture) refuses(t *testing.T, who *wire.Signer, action, form string, s
 }
 
 // ask sends a request as somebody.
-func (f *fixture) ask(t *testing.T, who *wire.Signer, form string) (*wire.Reply, answer) {
+func (f *fixture) ask(t *testing.T, who *wire.Signer, form string) (*wire.Reply, document) {
 	t.Helper()
 	r := post(form)
 	r.Host, r.NoHash = f.s.Host, true
@@ -156,7 +156,7 @@ func (f *fixture) state(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
 	for _, who := range []*wire.Signer{f.owner, f.eve} {
-		for _, form := range f.looks {
+		for _, form := range f.describeRequests {
 			reply, a := f.ask(t, who, form)
 			if a.Code != "" && who == f.owner {
 				t.Fatalf("%s: %s", form, reply.Body)

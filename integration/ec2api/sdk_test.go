@@ -9,10 +9,10 @@ import (
 	"github.com/aws/smithy-go"
 )
 
-// TestSDKIsKnown: whatever the SDK can send, the server's model has. Each action is called with all its parameters at once, and is
+// TestModelCoversTheSDK: whatever the SDK can send, the server's model has. Each action is called with all its parameters at once, and is
 // refused for many reasons, but not because it or one of them is unknown. When this fails after an update of the SDK, the model is
 // older: "go run ./awshttp/gen -service ec2 -update ec2api/model".
-func TestSDKIsKnown(t *testing.T) {
+func TestModelCoversTheSDK(t *testing.T) {
 	s := start(t)
 	client := reflect.ValueOf(root(s))
 	actions := 0

@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestShapes holds answers against what AWS was recorded to answer: which elements are there, which of them are empty, and
+// TestResponsesMatchRecordedShapes holds answers against what AWS was recorded to answer: which elements are there, which of them are empty, and
 // the values that are defaults. A file of testdata/shapes says where it is recorded, the request, and a line for each element:
 //
 //	path          it is there, and has something in it
@@ -29,7 +29,7 @@ import (
 //	-path: why    AWS has it and this server does not
 //
 // Elements that no line names fail as those that are missed do, and so does one that is there despite its "-".
-func TestShapes(t *testing.T) {
+func TestResponsesMatchRecordedShapes(t *testing.T) {
 	f := shapesFixture(t)
 	files, err := filepath.Glob("testdata/shapes/*.txt")
 	if err != nil || len(files) < 25 {
@@ -197,7 +197,7 @@ func shapesFixture(t *testing.T) *fixture {
 	}
 	t.Cleanup(func() {
 		if s.Running() {
-			f.endAll(c)
+			f.terminateAll(c)
 		}
 	})
 	f.await(c, map[string]types.InstanceStateName{"running": "running", "gone": "running"})

@@ -13,10 +13,10 @@ import (
 
 // The tests of this file store or copy images, for which the server runs qemu-img.
 
-// TestRefusals: every action that is built refuses what is wrong with a request, by EC2's code, and nothing changes: input that
+// TestInvalidRequestsChangeNothing: every action that is built refuses what is wrong with a request, by EC2's code, and nothing changes: input that
 // is missing, malformed, unknown or contradictory, what is over a quota, in the wrong state, in use or another account's,
 // what a user may not do, and dry runs. An action without its table fails.
-func TestRefusals(t *testing.T) {
+func TestInvalidRequestsChangeNothing(t *testing.T) {
 	f := newFixture(t)
 	f.disks()
 	f.storedImage()
@@ -27,7 +27,7 @@ func TestRefusals(t *testing.T) {
 	requests, before := 0, f.state(t)
 	for _, action := range built {
 		r, ok := tables[action]
-		if empty[action] { // of TestQuestions
+		if empty[action] { // of TestUnimplementedResourcesAreDescribedAsAbsent
 			continue
 		}
 		delete(tables, action)
@@ -74,7 +74,7 @@ func TestRefusals(t *testing.T) {
 }
 
 // Settings, permissions, locks and tiers have their effects, and lose them when they are taken back.
-func TestDiskAttributes(t *testing.T) {
+func TestDiskAttributesTakeEffect(t *testing.T) {
 	f := newFixture(t)
 	f.disks()
 	f.names["her"] = f.made(f.eve, "DescribeSnapshots&Owner.1=self", "ownerId")

@@ -12,17 +12,17 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestTerraform applies a configuration of an instance with its key pair, group and rules, changes it in each way that a
+// TestTerraformManagesAnInstance applies a configuration of an instance with its key pair, group and rules, changes it in each way that a
 // configuration changes, imports what there is into a new state, and destroys it. Every plan in between is empty. The provider
 // comes from its registry, which is none of packages; hence the build tag, and "make terraform".
-func TestTerraform(t *testing.T) {
+func TestTerraformManagesAnInstance(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("f"))
 	image := importEmpty(t, s)
 	c := root(s)
 	f := &fixture{t: t, s: s}
 	t.Cleanup(func() {
 		if s.Running() {
-			f.endAll(c)
+			f.terminateAll(c)
 		}
 	})
 	before := everything(t, c)
@@ -53,8 +53,8 @@ func TestTerraform(t *testing.T) {
 	}
 }
 
-// TestTerraformVPC applies what the VPC module of Terraform's registry makes by its defaults.
-func TestTerraformVPC(t *testing.T) {
+// TestTerraformManagesAVPC applies what the VPC module of Terraform's registry makes by its defaults.
+func TestTerraformManagesAVPC(t *testing.T) {
 	s := start(t)
 	c := root(s)
 	before := everything(t, c)
@@ -66,13 +66,13 @@ func TestTerraformVPC(t *testing.T) {
 	}
 }
 
-// TestTerraformTemplate replaces an instance by a new version of its launch template.
-func TestTerraformTemplate(t *testing.T) {
+// TestTerraformManagesALaunchTemplate replaces an instance by a new version of its launch template.
+func TestTerraformManagesALaunchTemplate(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("l"))
 	ok[ec2.CreateTagsOutput](t)(root(s).CreateTags(t.Context(), &ec2.CreateTagsInput{
 		Resources: []string{importEmpty(t, s, "--public")}, Tags: []types.Tag{tag("/aws/service/debian/release/12/latest/amd64", "")},
 	}))
-	t.Cleanup(func() { (&fixture{t: t, s: s}).endAll(root(s)) })
+	t.Cleanup(func() { (&fixture{t: t, s: s}).terminateAll(root(s)) })
 	tf := harness.NewTerraform(t, s, "testdata/terraform/template.tf")
 	tf.Apply("Apply complete! Resources: 4 added, 0 changed, 0 destroyed.")
 	tf.Vars["type"] = "t3.micro"

@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestInstanceTypesFile: a file adds, changes and hides types, for those who ask about types and for launches.
-func TestInstanceTypesFile(t *testing.T) {
+// TestInstanceTypesFileChangesTheCatalog: a file adds, changes and hides types, for those who ask about types and for launches.
+func TestInstanceTypesFileChangesTheCatalog(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "types.yaml")
 	const text = "types:\n  - {name: lab.tiny, vcpus: 1, memory_mib: 128}\n  - name: t3.micro\n    vcpus: 4\n    memory_mib: 2048\n  - {name: t2.nano, hidden: true}\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -47,7 +47,7 @@ func TestCPUOptions(t *testing.T) {
 	f := &fixture{t: t, s: s, names: map[string]string{}}
 	f.image()
 	c := root(s)
-	t.Cleanup(func() { f.endAll(c) })
+	t.Cleanup(func() { f.terminateAll(c) })
 	for kind, want := range map[types.InstanceType][2]int32{"lab.flat": {4, 1}, "t3.micro": {1, 2}} {
 		for _, asked := range []*types.CpuOptionsRequest{nil, {CoreCount: &want[0], ThreadsPerCore: &want[1]}, {AmdSevSnp: types.AmdSevSnpSpecificationDisabled}} {
 			id := *ok[ec2.RunInstancesOutput](t)(c.RunInstances(t.Context(), &ec2.RunInstancesInput{

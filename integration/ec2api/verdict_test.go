@@ -22,9 +22,9 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 
 	_, a := f.ask(t, f.nobody, f.fill(t, "Action=DeleteVpc&VpcId={vpcdefault}"))
 	arn := "arn:aws:ec2:us-east-1:" + f.names["account"] + ":vpc/" + f.names["vpcdefault"]
-	said, encoded, ok := strings.Cut(a.Message, ". Encoded authorization failure message: ")
+	text, encoded, ok := strings.Cut(a.Message, ". Encoded authorization failure message: ")
 	if want := "You are not authorized to perform this operation. User: arn:aws:iam::" + f.names["account"] + ":user/nobody is not authorized to perform: ec2:DeleteVpc on resource: " + arn +
-		" because no identity-based policy allows the ec2:DeleteVpc action"; !ok || a.Code != "UnauthorizedOperation" || said != want {
+		" because no identity-based policy allows the ec2:DeleteVpc action"; !ok || a.Code != "UnauthorizedOperation" || text != want {
 		t.Fatalf("%s: %s, want %s", a.Code, a.Message, want)
 	}
 	if !regexp.MustCompile(`^[A-Za-z0-9_-]{64,}$`).MatchString(encoded) {

@@ -18,8 +18,8 @@ import (
 
 const formType = "application/x-www-form-urlencoded; charset=utf-8"
 
-// answer is either document, as far as the tests look.
-type answer struct {
+// document is either document, as far as the tests look.
+type document struct {
 	XMLName   xml.Name
 	RequestID string `xml:"requestId"`
 	ErrorID   string `xml:"RequestID"`
@@ -39,14 +39,14 @@ func (c caller) signer(region, service string) *wire.Signer {
 	return &wire.Signer{Access: c.s.AccessKey, Secret: c.s.SecretKey, Region: region, Service: service}
 }
 
-func (c caller) do(r *wire.Request) (*wire.Reply, answer) {
+func (c caller) do(r *wire.Request) (*wire.Reply, document) {
 	c.Helper()
 	r.Host = c.s.Host
 	reply, err := wire.Target{Endpoint: c.s.Endpoint}.Send(r)
 	if err != nil {
 		c.Fatal(err)
 	}
-	var a answer
+	var a document
 	if err := xml.Unmarshal(reply.Body, &a); err != nil {
 		c.Fatalf("%v in %s", err, reply.Body)
 	}
@@ -83,7 +83,7 @@ func post(form string) *wire.Request {
 
 const regions = "Action=DescribeRegions&Version=2016-11-15"
 
-func TestWire(t *testing.T) {
+func TestQueryProtocolAcceptsRawRequests(t *testing.T) {
 	c := caller{t, start(t)}
 	now := time.Now()
 	v4 := func(r *wire.Request, region, service string) *wire.Request {
@@ -184,7 +184,7 @@ func (c caller) v2(method, path, query, algorithm string, now time.Time, secret 
 	return r
 }
 
-func TestSTS(t *testing.T) {
+func TestGetCallerIdentity(t *testing.T) {
 	c := caller{t, start(t)}
 	sign := func(form, service string, signer *wire.Signer) *wire.Request {
 		r := post(form)

@@ -36,14 +36,14 @@ type Scrub struct {
 
 // Scrub verifies all stored copies and returns the result.
 func (s *Server) Scrub() (Scrub, error) {
-	var answer struct {
+	var response struct {
 		Counts Scrub `json:"counts"`
 	}
 	out, err := s.CLI("admin", "scrub")
 	if err != nil {
-		return answer.Counts, err
+		return response.Counts, err
 	}
-	return answer.Counts, json.Unmarshal([]byte(out), &answer)
+	return response.Counts, json.Unmarshal([]byte(out), &response)
 }
 
 // Ring has the fields of the output of "aureole ring --json" that tests use.

@@ -13,12 +13,12 @@ import (
 
 // Cluster is what "aureole cluster status --json" prints.
 type Cluster struct {
-	Members []struct {
+	Nodes []struct {
 		Name, State, Failure string
 		Up, Coordinator      bool
 		Votes, Leads         int
 		Blobs                int64
-	}
+	} `json:"members"`
 	Problem                                              string
 	Tolerates, PendingVotes, PendingMoves, PendingCopies int
 	ClusterVersion                                       int
@@ -26,7 +26,7 @@ type Cluster struct {
 
 // Settled reports whether all members answer and nothing is left to move.
 func (c Cluster) Settled() bool {
-	for _, m := range c.Members {
+	for _, m := range c.Nodes {
 		if !m.Up || m.State == "joining" || m.Failure != "" {
 			return false
 		}
@@ -67,7 +67,7 @@ func inCluster(t testing.TB, opts Options) (_ Options, others []*Server) {
 	for range 2 {
 		s, err := New(Options{Dir: t.TempDir(), Args: opts.Args, Env: opts.Env})
 		if err != nil {
-			t.Fatalf("start member: %v", err)
+			t.Fatalf("start node: %v", err)
 		}
 		t.Cleanup(func() { finish(t, s) })
 		token, err := s.Token()
@@ -87,7 +87,7 @@ func (s *Server) AwaitLeaders() error {
 	}
 	_, err := s.ClusterWhen(2*time.Minute, func(c Cluster) bool {
 		var leads []int
-		for _, m := range c.Members {
+		for _, m := range c.Nodes {
 			leads = append(leads, m.Leads)
 		}
 		return c.Settled() && slices.Min(leads) > 0 && slices.Max(leads)-slices.Min(leads) <= 1

@@ -29,7 +29,7 @@ func Start(t testing.TB, opts Options) *Server {
 func finish(t testing.TB, s *Server) {
 	t.Helper()
 	if s.Running() {
-		noteAnswers(t, s)
+		recordResponses(t, s)
 		ctx, cancel := context.WithTimeout(context.Background(), testutil.Timeout)
 		defer cancel()
 		if err := s.Stop(ctx); err != nil {

@@ -41,7 +41,7 @@ func noRetry(o *ec2.Options) { o.RetryMaxAttempts = 1 }
 
 // The control plane over three hosts without guests, through a member that is no host.
 func TestPlaceDrainAndRemove(t *testing.T) {
-	t.Parallel() // beside TestDeaths; both mostly wait
+	t.Parallel() // beside TestGuestRecoversFromHostFailures; both mostly wait
 	r := newRegion(t, 1, "off")
 	for range 3 {
 		r.add(t, "test")

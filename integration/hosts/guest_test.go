@@ -126,7 +126,7 @@ func (g *guest) sh(t testing.TB, command string) string {
 	t.Helper()
 	client := g.dial(t)
 	defer client.Close()
-	defer time.AfterFunc(*patience, func() { client.Close() }).Stop()
+	defer time.AfterFunc(*waitTimeout, func() { client.Close() }).Stop()
 	session, err := client.NewSession()
 	testutil.Must(t, err)
 	out, err := session.CombinedOutput(command)

@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-var moveKills = flag.Int("hosts.move-kills", 0, "how many further migrations TestMigration makes, each with a kill of a server")
+var moveKills = flag.Int("hosts.move-kills", 0, "how many further migrations TestMigrationKeepsGuestRunning makes, each with a kill of a server")
 
 // counter is a session in which a guest writes each number to a block of its own on some volumes, and then sends it with 16 KiB of
 // text.
@@ -36,8 +36,8 @@ func (g *guest) count(t testing.TB, volumes ...*volume) *counter {
 	testutil.Must(t, err)
 	out, err := session.StdoutPipe()
 	testutil.Must(t, err)
-	var said strings.Builder
-	session.Stderr = &said
+	var output strings.Builder
+	session.Stderr = &output
 	script := `set -e; n=0; until [ -e /tmp/end ]; do n=$((n+1));`
 	for _, v := range volumes {
 		script += ` echo $n | dd bs=32k seek=$((128+n)) conv=sync oflag=direct status=none of=` + v.device() + ";"
@@ -46,7 +46,7 @@ func (g *guest) count(t testing.TB, volumes ...*volume) *counter {
 	return newCounter(t, io.MultiReader(out, sessionEnd(func() error {
 		if err := session.Wait(); err != nil {
 			client.Close()
-			return fmt.Errorf("ssh: %w: %s; connection: %w", err, &said, client.Wait())
+			return fmt.Errorf("ssh: %w: %s; connection: %w", err, &output, client.Wait())
 		}
 		return io.EOF
 	})), client)
@@ -66,9 +66,9 @@ until [ -e /tmp/end ]; do n=$((n+1)); printf '%16383d\n' $n; read -t 0.05; done 
 echo $n >/tmp/sent
 END
 chmod +x cgi-bin/lines; httpd -p 80`)
-	answer, err := http.Get("http://" + g.public + "/cgi-bin/lines")
+	response, err := http.Get("http://" + g.public + "/cgi-bin/lines")
 	testutil.Must(t, err)
-	return newCounter(t, answer.Body, answer.Body)
+	return newCounter(t, response.Body, response.Body)
 }
 
 func newCounter(t testing.TB, out io.Reader, client io.Closer) *counter {
@@ -129,7 +129,7 @@ func (c *counter) onDisk(t testing.TB, g *guest, volumes ...*volume) {
 }
 
 // A drain moves a guest that writes and sends, and a volume without an instance. Then both move while the guest is hibernated.
-func TestMigration(t *testing.T) {
+func TestMigrationKeepsGuestRunning(t *testing.T) {
 	r, ctx := shared(t), t.Context()
 	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {
 		in.InstanceType = types.InstanceTypeT3Nano // with two processors
@@ -191,9 +191,9 @@ func TestMigration(t *testing.T) {
 	}
 	loose.attach(t, g, "/dev/sdh")
 	loose.verify(t, g)
-	loose.awaitCopies(t, 1)
-	plain.awaitCopies(t, 1)
-	mirrored.awaitCopies(t, 2)
+	loose.awaitMirrors(t, 1)
+	plain.awaitMirrors(t, 1)
+	mirrored.awaitMirrors(t, 2)
 
 	// A volume gets a mirror later, while it is detached.
 	tag := &ec2.CreateTagsInput{Resources: []string{loose.id}, Tags: mirrorTag("true")[0].Tags}
@@ -202,7 +202,7 @@ func TestMigration(t *testing.T) {
 	loose.detach(t)
 	_, err = r.ec2.CreateTags(ctx, tag)
 	testutil.Must(t, err)
-	loose.awaitCopies(t, 2)
+	loose.awaitMirrors(t, 2)
 }
 
 // target returns the host that a guest moves to, or has moved to.

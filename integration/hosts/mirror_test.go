@@ -54,7 +54,7 @@ func (v *volume) grow(t testing.TB, gib int32) {
 }
 
 // Snapshots, merges, growth and filling change both copies alike, with a machine and without.
-func TestMirroredVolumes(t *testing.T) {
+func TestMirroredVolumesStayIdentical(t *testing.T) {
 	r := shared(t)
 	g := r.launchOn(t, 0, nil)
 	_, err := r.ec2.CreateVolume(t.Context(), &ec2.CreateVolumeInput{AvailabilityZone: &g.zone, Size: aws.Int32(1), TagSpecifications: mirrorTag("yes")})
@@ -72,7 +72,7 @@ func TestMirroredVolumes(t *testing.T) {
 	v.grow(t, 2)
 	awaitText(t, "2147483648", func(t testing.TB) string { return g.sh(t, "blockdev --getsize64 "+v.device()) })
 	v.write(t, g, 2)
-	v.awaitCopies(t, 2)
+	v.awaitMirrors(t, 2)
 	v.detach(t)
 	v.grow(t, 3)
 	restored := g.newVolume(t, ec2.CreateVolumeInput{SnapshotId: v.snapshot(t), TagSpecifications: mirrorTag("true")})
@@ -80,15 +80,15 @@ func TestMirroredVolumes(t *testing.T) {
 	restored.attach(t, g, "/dev/sdg")
 	awaitText(t, inSync, restored.status)
 	restored.verify(t, g)
-	restored.awaitCopies(t, 2)
-	v.awaitCopies(t, 2)
+	restored.awaitMirrors(t, 2)
+	v.awaitMirrors(t, 2)
 
 	// The mirror replaces files that are lost.
 	awaitText(t, inSync, v.status)
 	r.hosts[0].run(t, append([]string{"rm"}, v.files(r.hosts[0])...)...)
 	v.attach(t, g, "/dev/sdf")
 	v.verify(t, g)
-	v.awaitCopies(t, 2)
+	v.awaitMirrors(t, 2)
 }
 
 // A mirror that has missed a write does not take over. Once it has caught up, it does, with all that was acknowledged.
@@ -131,7 +131,7 @@ func TestStaleMirrorIsNotStarted(t *testing.T) {
 		first.revive(t)
 	}
 	g.mirrorHost(t)
-	v.awaitCopies(t, 2)
+	v.awaitMirrors(t, 2)
 }
 
 // BenchmarkMirror has a guest write and read a volume with and without a mirror, one request at a time.

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds servers that break one promise each, and checks that TestDeaths says so. The files of the repository are not changed.
+# Builds servers that break one promise each, and checks that TestGuestRecoversFromHostFailures says so. The files of the repository are not changed.
 # Usage, in its root: mutants.sh [PATTERN of the names]
 set -eu
 tmp=$(mktemp -d) only=${1:-.} missed=0
@@ -10,15 +10,15 @@ mutant() { # name, file, sed script, number of the death, what the test must say
 	sed "$3" "$2" >"$tmp/mutant.go"
 	echo "{\"Replace\": {\"$PWD/$2\": \"$tmp/mutant.go\"}}" >"$tmp/overlay.json"
 	go build -overlay "$tmp/overlay.json" -o "$tmp/aureole" ./cmd/aureole
-	AUREOLE_TEST_BINARY=$tmp/aureole go test -tags system,long -vet off -count 1 ./integration/hosts -run TestDeaths \
+	AUREOLE_TEST_BINARY=$tmp/aureole go test -tags system,long -vet off -count 1 ./integration/hosts -run TestGuestRecoversFromHostFailures \
 		-hosts.disks -hosts.lease 6s -hosts.outages 0 -hosts.first "$4" >"$tmp/log" 2>&1 || true
 	if grep "$5" "$tmp/log"; then echo "caught    $1"; else echo "MISSED    $1"; head "$tmp/log"; missed=1; fi
 }
 
 # The mirrors keep their promises until the witness writes its lines, or the guest would not even boot.
-serve='if answer, err = f.do(r); err != nil {' lines='kept["."] = kept["."] || strings.Contains(string(r.data), strings.Repeat(" ", 62)+"5\\n")'
+serve='if response, err = f.do(r); err != nil {' lines='kept["."] = kept["."] || strings.Contains(string(r.data), strings.Repeat(" ", 62)+"5\\n")'
 mutant 'the fence stops nothing' hypervisor/fence/keeper.go 's/int(unix.SIGSTOP)/int(unix.SIGCONT)/' 4 'ran twice'
 mutant 'the mirror drops writes' storage/volumemirror/files.go "s/$serve/if $lines; kept[\".\"] \&\& r.op == opWrite { r.op = opPing }; &/" 2 'lost acknowledged'
 mutant 'the mirror does not sync' storage/volumemirror/files.go "s/$serve/if $lines; kept[\".\"] \&\& r.op == opFlush { r.op = opPing }; &/" 3 'lost acknowledged'
-mutant 'a fenced host answers ARP' core/agent/hostnet/overlay.go 's/return holders.public. == "" ||\(.*\)/return holders[public] == "" || false \&\& (\1)/' 0 'another host answers'
+mutant 'a fenced host responds to ARP' core/agent/hostnet/overlay.go 's/return holders.public. == "" ||\(.*\)/return holders[public] == "" || false \&\& (\1)/' 0 'another host responds'
 exit $missed

@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-var encrypt = flag.Bool("hosts.encrypt", false, "run TestOneVPC with --encrypt-overlay")
+var encrypt = flag.Bool("hosts.encrypt", false, "run TestVPCSpansHosts with --encrypt-overlay")
 
 // vpc is a VPC with the subnet 10.9.1.0/24, an internet gateway, and a group that lets ssh and ping in.
 type vpc struct {
@@ -93,7 +93,7 @@ func (g *guest) prints(t *testing.T) func(command, want string) {
 	client := g.dial(t)
 	return func(command, want string) {
 		t.Helper()
-		defer time.AfterFunc(*patience, func() { client.Close() }).Stop()
+		defer time.AfterFunc(*waitTimeout, func() { client.Close() }).Stop()
 		eventually(t, command, func() error {
 			session, err := client.NewSession()
 			testutil.Must(t, err)
@@ -105,7 +105,7 @@ func (g *guest) prints(t *testing.T) func(command, want string) {
 	}
 }
 
-func TestOneVPC(t *testing.T) {
+func TestVPCSpansHosts(t *testing.T) {
 	var r *region
 	mtu := "1450"
 	if *encrypt {
@@ -187,7 +187,7 @@ func (r *region) moveElasticIP(t *testing.T, guests ...*guest) {
 				testutil.Must(t, c.Close())
 				break
 			}
-			if time.Since(began) > *patience {
+			if time.Since(began) > *waitTimeout {
 				t.Fatalf("the address does not reach %s: %v", g.id, err)
 			}
 			time.Sleep(wait / 4)

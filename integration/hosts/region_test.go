@@ -28,9 +28,9 @@ import (
 )
 
 var (
-	lease    = flag.Duration("hosts.lease", 15*time.Second, "--host-lease of the servers")
-	stores   = flag.Int("hosts.stores", 0, "members that have the store and no hypervisor; if there are any, the hosts are compute-only")
-	patience = flag.Duration("hosts.patience", 3*time.Minute, "how long a test waits for one condition")
+	lease       = flag.Duration("hosts.lease", 15*time.Second, "--host-lease of the servers")
+	stores      = flag.Int("hosts.stores", 0, "nodes that have the store and no hypervisor; if there are any, the hosts are compute-only")
+	waitTimeout = flag.Duration("hosts.timeout", 3*time.Minute, "how long a test waits for one condition")
 )
 
 // The tests are at clientIP on a bridge with the hosts. Public addresses are on that link too.
@@ -76,7 +76,7 @@ func buildTiny(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	s, err := harness.New(harness.Options{Dir: filepath.Join(dir, "builder"), StartWait: *patience})
+	s, err := harness.New(harness.Options{Dir: filepath.Join(dir, "builder"), StartWait: *waitTimeout})
 	if err != nil {
 		return "", err
 	}
@@ -101,8 +101,8 @@ func importTiny(s *harness.Server) (string, error) {
 // eventually is testutil.EventuallySucceeds with the timeout of -hosts.patience.
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
-	if err := testutil.Poll(*patience, try); err != nil {
-		t.Fatalf("waited %v for %q: %v", *patience, what, err)
+	if err := testutil.Poll(*waitTimeout, try); err != nil {
+		t.Fatalf("waited %v for %q: %v", *waitTimeout, what, err)
 	}
 }
 
@@ -214,7 +214,7 @@ func (r *region) serve(t testing.TB, hypervisor string, args ...string) *host {
 	h.syncDisk(t)
 	args = append([]string{"--hypervisor", hypervisor, "--public-addresses", publicPool}, args...)
 	var err error
-	h.Server, err = harness.New(harness.Options{Dir: h.dir, IP: h.ip, StartWait: *patience, Launcher: h.command().Args, Args: args})
+	h.Server, err = harness.New(harness.Options{Dir: h.dir, IP: h.ip, StartWait: *waitTimeout, Launcher: h.command().Args, Args: args})
 	testutil.Must(t, err)
 	return h
 }
@@ -383,7 +383,7 @@ func (r *region) settle(t testing.TB) {
 		return nil
 	})
 	if !slices.ContainsFunc(r.hosts, func(h *host) bool { return !h.alive() }) {
-		_, err := r.alive().ClusterWhen(*patience, harness.Cluster.Settled)
+		_, err := r.alive().ClusterWhen(*waitTimeout, harness.Cluster.Settled)
 		testutil.Must(t, err)
 	}
 }

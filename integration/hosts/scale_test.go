@@ -50,13 +50,13 @@ func BenchmarkManyInstances(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			var r *region
 			if c.stores == 0 {
-				r = singleMachine(b)
+				r = singleNode(b)
 			} else {
 				r = scaleRegion(b, c.stores, c.hosts, "--election-timeout", "2s", "--host-lease", "1m")
 			}
 			r.ec2 = slices.Concat(r.stores, r.hosts)[0].client()
 			if c.apart {
-				setApart(b, r)
+				pinProcessors(b, r)
 			}
 			hosts, stores, began := cpuTime(b, r.hosts), cpuTime(b, r.stores), time.Now()
 			launchMany(b, r)
@@ -76,8 +76,8 @@ func BenchmarkManyInstances(b *testing.B) {
 	}
 }
 
-// setApart binds the processes of a region to two processors.
-func setApart(b *testing.B, r *region) {
+// pinProcessors binds the processes of a region to two processors.
+func pinProcessors(b *testing.B, r *region) {
 	const bind = `for pid in %s; do taskset --all-tasks --cpu-list --pid %s $pid; done; :`
 	for _, h := range r.hosts {
 		h.run(b, "sh", "-c", fmt.Sprintf(bind, fmt.Sprintf("$(pgrep --ns %d --nslist net)", h.PID()), "1"))
@@ -118,7 +118,7 @@ func BenchmarkOneMoreHost(b *testing.B) {
 	}
 }
 
-func singleMachine(b *testing.B) *region {
+func singleNode(b *testing.B) *region {
 	if *single != "" {
 		b.Setenv("AUREOLE_TEST_BINARY", *single)
 	}
@@ -166,7 +166,7 @@ func (u *undecoded) Do(req *http.Request) (*http.Response, error) {
 }
 
 func launchMany(b *testing.B, r *region) {
-	answers := &undecoded{HTTPClient: r.ec2.Options().HTTPClient}
+	responses := &undecoded{HTTPClient: r.ec2.Options().HTTPClient}
 	var clients sync.WaitGroup
 	for client := range *callers {
 		clients.Go(func() {
@@ -174,13 +174,13 @@ func launchMany(b *testing.B, r *region) {
 				if _, err := r.ec2.RunInstances(b.Context(), r.input(func(in *ec2.RunInstancesInput) {
 					in.MinCount, in.MaxCount = aws.Int32(20), aws.Int32(20)
 					in.Placement = &types.Placement{AvailabilityZone: new("us-east-1" + "abc"[n%3:][:1])}
-				}), func(o *ec2.Options) { o.HTTPClient = answers }); err != nil {
+				}), func(o *ec2.Options) { o.HTTPClient = responses }); err != nil {
 					b.Error(err)
 				}
 			}
 		})
 	}
-	if clients.Wait(); answers.instances.Load() != int64(*instances) {
-		b.Errorf("the answers have %d instances", answers.instances.Load())
+	if clients.Wait(); responses.instances.Load() != int64(*instances) {
+		b.Errorf("the responses list %d instances, want all that were launched", responses.instances.Load())
 	}
 }

@@ -86,8 +86,8 @@ func (v *volume) files(h *host) []string {
 	return all
 }
 
-// awaitCopies waits until n hosts have the same files of a volume, with its layers merged, and the others have none.
-func (v *volume) awaitCopies(t testing.TB, n int) {
+// awaitMirrors waits until n hosts have the same files of a volume, with its layers merged, and the others have none.
+func (v *volume) awaitMirrors(t testing.TB, n int) {
 	t.Helper()
 	eventually(t, "copies of "+v.id, func() error {
 		var all []string

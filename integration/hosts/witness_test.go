@@ -36,7 +36,7 @@ type witness struct {
 	host    *host
 	boot    string
 	console *os.File // stays readable when the host removes it; nil after a power cut
-	said    string
+	output  string
 }
 
 func (w *witness) consoleOn(h *host) string {
@@ -48,9 +48,9 @@ func (w *witness) listen(t testing.TB) string {
 	if w.console != nil {
 		more, err := io.ReadAll(w.console)
 		testutil.Must(t, err)
-		w.said += string(more)
+		w.output += string(more)
 	}
-	return w.said
+	return w.output
 }
 
 func (w *witness) closeConsole(t testing.TB) {
@@ -76,7 +76,7 @@ func (w *witness) begin(t testing.TB) {
 	w.host = w.region.hostOf(t, w.id)
 	console, err := os.Open(w.consoleOn(w.host))
 	testutil.Must(t, err)
-	w.console, w.said = console, ""
+	w.console, w.output = console, ""
 }
 
 // awaitWrites waits until the guest has synced some more lines.
@@ -84,15 +84,15 @@ func (w *witness) awaitWrites(t testing.TB) {
 	t.Helper()
 	from := len(w.listen(t))
 	eventually(t, w.id+" writes", func() error {
-		if said := w.listen(t); strings.Count(said[from:], "synced") < 10 {
-			return fmt.Errorf("its last words: %q", said[max(0, len(said)-300):])
+		if output := w.listen(t); strings.Count(output[from:], "synced") < 10 {
+			return fmt.Errorf("the end of its console: %q", output[max(0, len(output)-300):])
 		}
 		return nil
 	})
 }
 
-// awaitMachine waits until a host has begun to make a machine for the instance, or has removed it.
-func (w *witness) awaitMachine(t testing.TB, h *host, want bool) {
+// awaitVM waits until a host has begun to make a machine for the instance, or has removed it.
+func (w *witness) awaitVM(t testing.TB, h *host, want bool) {
 	t.Helper()
 	eventually(t, fmt.Sprintf("%s has a machine for %s: want %v", h.name, w.id, want), func() error {
 		if _, err := os.Stat(w.consoleOn(h)); (err == nil) != want {
@@ -127,7 +127,7 @@ func (g *guest) checkARP(t testing.TB, h *host) {
 	awaitText(t, mac, func(t testing.TB) string {
 		out, _ := exec.Command("busybox", "arping", "-b", "-w", "1", "-I", bridge, g.public).CombinedOutput() // fails without an answer
 		if strings.Count(string(out), "reply from") != strings.Count(string(out), mac) {
-			t.Fatalf("another host answers than %s: %s", mac, out)
+			t.Fatalf("another host responds to ARP, want only %s: %s", mac, out)
 		}
 		return string(out)
 	})

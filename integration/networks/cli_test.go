@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestCLI: the AWS CLI's describe commands with filters, queries and pages.
-func TestCLI(t *testing.T) {
+// TestCLIDescribesNetworks: the AWS CLI's describe commands with filters, queries and pages.
+func TestCLIDescribesNetworks(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	aws := func(t testing.TB, args ...string) string {
 		t.Helper()

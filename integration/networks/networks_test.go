@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestDefaultVPC: an account begins with a VPC where instances can be launched without further ado.
-func TestDefaultVPC(t *testing.T) {
+// TestNewAccountHasADefaultVPC: an account begins with a VPC where instances can be launched without further ado.
+func TestNewAccountHasADefaultVPC(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
 	vpcs := testutil.MustGet(c.DescribeVpcs(ctx, &ec2.DescribeVpcsInput{Filters: []types.Filter{by("is-default", "true"), by("cidr", "172.31.*")}}))(t).Vpcs
@@ -64,8 +64,8 @@ func TestDefaultVPC(t *testing.T) {
 	}
 }
 
-// TestFirstCalls: many first calls of a new account make one default VPC, and it sees nothing of others.
-func TestFirstCalls(t *testing.T) {
+// TestConcurrentFirstCallsCreateOneDefaultVPC: many first calls of a new account make one default VPC, and it sees nothing of others.
+func TestConcurrentFirstCallsCreateOneDefaultVPC(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	const key, secret = "AKIAAUREOLENETWORK01", "sEcRet/key+0123456789abcdefABCDEF9999999"
 	if _, err := s.CLI("admin", "user", "create", "newcomer", "--access-key", key, "--secret-key", secret); err != nil {
@@ -103,8 +103,8 @@ func TestFirstCalls(t *testing.T) {
 	}
 }
 
-// TestSecurityGroups: a group from its creation to its end, as tools do it.
-func TestSecurityGroups(t *testing.T) {
+// TestSecurityGroupLifecycle: a group from its creation to its end, as tools do it.
+func TestSecurityGroupLifecycle(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
 	tagged := func(kind types.ResourceType, value string) []types.TagSpecification {
@@ -159,8 +159,8 @@ func TestSecurityGroups(t *testing.T) {
 	testutil.MustGet(c.DeleteSecurityGroup(ctx, &ec2.DeleteSecurityGroupInput{GroupId: db}))(t)
 }
 
-// TestInterfacesAndAddresses: interfaces and Elastic IPs, and that a kill changes nothing that was answered.
-func TestInterfacesAndAddresses(t *testing.T) {
+// TestInterfacesAndAddressesSurviveAKill: interfaces and Elastic IPs, and that a kill changes nothing that was answered.
+func TestInterfacesAndAddressesSurviveAKill(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
 	subnet := testutil.MustGet(c.DescribeSubnets(ctx, &ec2.DescribeSubnetsInput{Filters: []types.Filter{by("availabilityZone", "us-east-1a")}}))(t).Subnets[0]

@@ -15,8 +15,8 @@ import (
 // none is an id that no resource has: a prefix and what follows it.
 const none = "00000000000000000"
 
-// TestRefused: bad input of every action that changes networks gets AWS's code and changes nothing.
-func TestRefused(t *testing.T) {
+// TestInvalidNetworkRequestsChangeNothing: bad input of every action that changes networks gets AWS's code and changes nothing.
+func TestInvalidNetworkRequestsChangeNothing(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
 	str, n32, yes := aws.String, aws.Int32, aws.Bool(true)

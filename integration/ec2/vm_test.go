@@ -80,8 +80,8 @@ func (c *cloud) awaitSnapshot(t *testing.T, id string) {
 	})
 }
 
-// machine is a running instance with a shell.
-type machine struct {
+// testVM is a running instance with a shell.
+type testVM struct {
 	*cloud
 	*shell
 	id, zone string
@@ -91,16 +91,16 @@ type machine struct {
 	between func()
 }
 
-func (c *cloud) machine(t *testing.T) *machine {
+func (c *cloud) launchVM(t *testing.T) *testVM {
 	t.Helper()
-	m := &machine{cloud: c, between: func() {}}
+	m := &testVM{cloud: c, between: func() {}}
 	m.key, m.group = c.keyAndGroup(t, "disks")
 	m.launch(t, c.image)
 	return m
 }
 
 // launch makes m a new instance of an image.
-func (m *machine) launch(t *testing.T, image string) {
+func (m *testVM) launch(t *testing.T, image string) {
 	t.Helper()
 	m.id = *m.run(t, func(in *ec2.RunInstancesInput) {
 		in.ImageId, in.KeyName, in.SecurityGroupIds = &image, aws.String("disks"), []string{m.group}
@@ -108,7 +108,7 @@ func (m *machine) launch(t *testing.T, image string) {
 	m.login(t)
 }
 
-func (m *machine) login(t *testing.T) {
+func (m *testVM) login(t *testing.T) {
 	t.Helper()
 	i := m.await(t, m.id, types.InstanceStateNameRunning, 3*boot)
 	m.zone, m.shell = *i.Placement.AvailabilityZone, m.ssh(t, *i.PublicIpAddress, m.key, 3*boot)
@@ -118,7 +118,7 @@ func serial(volume string) string { return strings.ReplaceAll(volume, "-", "") }
 func node(volume string) string   { return "/dev/disk/by-id/virtio-" + serial(volume) }
 
 // plug makes a volume and attaches it.
-func (m *machine) plug(t *testing.T, device string, in ec2.CreateVolumeInput) string {
+func (m *testVM) plug(t *testing.T, device string, in ec2.CreateVolumeInput) string {
 	t.Helper()
 	in.AvailabilityZone = &m.zone
 	id := *testutil.MustGet(m.CreateVolume(t.Context(), &in))(t).VolumeId
@@ -128,43 +128,43 @@ func (m *machine) plug(t *testing.T, device string, in ec2.CreateVolumeInput) st
 	return id
 }
 
-func (m *machine) attach(t *testing.T, id, device string) {
+func (m *testVM) attach(t *testing.T, id, device string) {
 	t.Helper()
 	testutil.MustGet(m.AttachVolume(t.Context(), &ec2.AttachVolumeInput{VolumeId: &id, InstanceId: &m.id, Device: &device}))(t)
 	m.between()
 	m.awaitVolume(t, id, "attached")
-	m.sees(t, "[ -b "+node(id)+" ] && echo there", "there")
+	m.awaitOutput(t, "[ -b "+node(id)+" ] && echo there", "there")
 }
 
-func (m *machine) detach(t *testing.T, id string) {
+func (m *testVM) detach(t *testing.T, id string) {
 	t.Helper()
 	testutil.MustGet(m.DetachVolume(t.Context(), &ec2.DetachVolumeInput{VolumeId: &id}))(t)
 	m.between()
 	m.awaitVolume(t, id, "available")
-	m.sees(t, "[ -L "+node(id)+" ] || echo gone", "gone")
+	m.awaitOutput(t, "[ -L "+node(id)+" ] || echo gone", "gone")
 }
 
-func (m *machine) snapshot(t *testing.T, volume string) string {
+func (m *testVM) snapshot(t *testing.T, volume string) string {
 	t.Helper()
 	defer m.between()
 	return *testutil.MustGet(m.CreateSnapshot(t.Context(), &ec2.CreateSnapshotInput{VolumeId: &volume}))(t).SnapshotId
 }
 
-// sees waits until a command in the guest prints want.
-func (m *machine) sees(t *testing.T, command, want string) {
+// awaitOutput waits until a command in the guest prints want.
+func (m *testVM) awaitOutput(t *testing.T, command, want string) {
 	t.Helper()
 	becomes(t, command, want, func() string { return m.do(t, command+"; true") })
 }
 
-// scribble writes 600 KiB of random bytes at an offset in units of 100 KiB, and returns the sum of the volume.
-func (m *machine) scribble(t *testing.T, volume string, at int) string {
+// writeRandom writes 600 KiB of random bytes at an offset in units of 100 KiB, and returns the sum of the volume.
+func (m *testVM) writeRandom(t *testing.T, volume string, at int) string {
 	t.Helper()
 	m.do(t, fmt.Sprintf("dd if=/dev/urandom of=%s bs=100k seek=%d count=6 conv=fsync", node(volume), at))
 	return m.sum(t, volume)
 }
 
 // sum is a hash of the first 4 MiB of a volume.
-func (m *machine) sum(t *testing.T, volume string) string {
+func (m *testVM) sum(t *testing.T, volume string) string {
 	t.Helper()
 	return m.do(t, "set -o pipefail; dd if="+node(volume)+" bs=1M count=4 iflag=direct 2>/dev/null | md5sum")
 }

@@ -18,7 +18,7 @@ import (
 )
 
 var (
-	deaths     = flag.Int("hosts.deaths", 1, "how many hosts TestDeaths lets die")
+	deaths     = flag.Int("hosts.deaths", 1, "how many hosts TestGuestRecoversFromHostFailures lets die")
 	firstDeath = flag.Int("hosts.first", 0, "the number of the first death, which decides its kind")
 	outages    = flag.Int("hosts.outages", 1, "how many faults come first that the guest outlives")
 )
@@ -116,11 +116,11 @@ func (w *trial) outage(t testing.TB, n int) {
 func (w *trial) death(t testing.TB, n int) {
 	f, died, before := w.prepare(t, w.deaths, n), time.Now(), *w.guest
 	f.cause(t)
-	w.awaitMachine(t, w.mirror, true)
+	w.awaitVM(t, w.mirror, true)
 	lastWords := w.listen(t)
 	checkSilence := func() {
 		if more := w.listen(t)[len(lastWords):]; more != "" {
-			t.Fatalf("%s ran twice: after its start elsewhere it said %.100q on %s", w.id, more, w.host.name)
+			t.Fatalf("%s ran twice: after its start elsewhere it printed %.100q on %s", w.id, more, w.host.name)
 		}
 	}
 	if i := w.await(t, "running"); *w.guest != before || !strings.HasPrefix(*i.StateTransitionReason, "Recovered") {
@@ -132,13 +132,13 @@ func (w *trial) death(t testing.TB, n int) {
 	}
 	awaitText(t, "ready "+w.id, w.consoleOutput)
 	if checkSilence(); !w.check(t) {
-		t.Fatal("the old guest answers")
+		t.Fatal("the old guest still responds")
 	}
 	ssh := time.Since(died)
 	w.checkARP(t, w.mirror)
 
 	w.host.revive(t)
-	w.awaitMachine(t, w.host, false)
+	w.awaitVM(t, w.host, false)
 	checkSilence()
 	if boots := strings.Count(w.consoleOutput(t), "ready "+w.id); boots != 1 {
 		t.Fatalf("%s has booted %d times on its new host", w.id, boots)
@@ -162,7 +162,7 @@ func (w *trial) checkPlain(t testing.TB) {
 
 // Hosts die under a guest that writes to a mirrored volume. It starts elsewhere once, never beside its old self, with all that it
 // had synced and at its addresses. If nobody can take it over, it is paused and goes on. A guest without a mirror waits for its host.
-func TestDeaths(t *testing.T) {
+func TestGuestRecoversFromHostFailures(t *testing.T) {
 	t.Parallel() // as the only one with the shared hosts
 	r := shared(t)
 	w := &trial{plain: r.launchOn(t, 1, nil), plainHost: r.hosts[1]}

@@ -12,23 +12,23 @@ import (
 	"time"
 )
 
-// answersDir is the environment variable with the folder where tests store the results of all operations.
+// responsesDir is the environment variable with the folder where tests store the results of all operations.
 // integration/answers reads them.
-const answersDir = "AUREOLE_TEST_ANSWERS"
+const responsesDir = "AUREOLE_TEST_ANSWERS"
 
-// Answer is an operation and the error code that it returned, or "" for success.
-type Answer struct{ Operation, Code string }
+// Response is an operation and the error code that it returned, or "" for success.
+type Response struct{ Operation, Code string }
 
-// NoteAnswers stores which results the operations returned during a test. It does nothing if answersDir is not set.
-func NoteAnswers(t testing.TB, answers map[Answer]bool) {
+// RecordResponses stores which results the operations returned during a test. It does nothing if answersDir is not set.
+func RecordResponses(t testing.TB, responses map[Response]bool) {
 	t.Helper()
-	dir := os.Getenv(answersDir)
+	dir := os.Getenv(responsesDir)
 	if dir == "" {
 		return
 	}
 	var lines strings.Builder
 	test, _, _ := strings.Cut(t.Name(), "/")
-	for _, a := range slices.SortedFunc(maps.Keys(answers), func(a, b Answer) int {
+	for _, a := range slices.SortedFunc(maps.Keys(responses), func(a, b Response) int {
 		return strings.Compare(a.Operation+" "+a.Code, b.Operation+" "+b.Code)
 	}) {
 		fmt.Fprintf(&lines, "%s %s %s\n", test, a.Operation, a.Code)
@@ -48,10 +48,10 @@ var (
 	sampleFailed = regexp.MustCompile(`^aureole_s3_errors_total\{code="([\w.]+)",operation="(\w+)"\}$`)
 )
 
-// noteAnswers reads the results from the metrics of a server.
-func noteAnswers(t testing.TB, s *Server) {
+// recordResponses reads the results from the metrics of a server.
+func recordResponses(t testing.TB, s *Server) {
 	t.Helper()
-	if os.Getenv(answersDir) == "" {
+	if os.Getenv(responsesDir) == "" {
 		return
 	}
 	time.Sleep(100 * time.Millisecond) // a request is counted shortly after its response
@@ -59,14 +59,14 @@ func noteAnswers(t testing.TB, s *Server) {
 	if err != nil {
 		t.Error(err)
 	}
-	answers := map[Answer]bool{}
+	responses := map[Response]bool{}
 	for name, n := range samples {
 		if m := sampleDone.FindStringSubmatch(name); m != nil && n > 0 {
-			answers[Answer{m[1], ""}] = true
+			responses[Response{m[1], ""}] = true
 		}
 		if m := sampleFailed.FindStringSubmatch(name); m != nil && n > 0 {
-			answers[Answer{m[2], m[1]}] = true
+			responses[Response{m[2], m[1]}] = true
 		}
 	}
-	NoteAnswers(t, answers)
+	RecordResponses(t, responses)
 }

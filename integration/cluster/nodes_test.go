@@ -20,7 +20,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-var files = flag.Int("sync.files", 300, "files that TestSync copies")
+var files = flag.Int("sync.files", 300, "files that TestCLISyncSurvivesANodeKill copies")
 
 func wantError(t testing.TB, err error, text string) {
 	t.Helper()
@@ -29,16 +29,16 @@ func wantError(t testing.TB, err error, text string) {
 	}
 }
 
-func (m *member) refuses(text string, args ...string) {
+func (m *node) refuses(text string, args ...string) {
 	m.t.Helper()
 	_, err := m.CLI(args...)
 	wantError(m.t, err, text)
 }
 
 // removeLost removes a member that was killed, as soon as m has noticed that.
-func (m *member) removeLost(lost *member) { m.remove("--force", lost.name) }
+func (m *node) removeLost(lost *node) { m.remove("--force", lost.name) }
 
-func (m *member) remove(args ...string) {
+func (m *node) remove(args ...string) {
 	testutil.EventuallySucceeds(m.t, "remove", func() error {
 		out, err := m.CLI(append([]string{"cluster", "remove"}, args...)...)
 		if strings.Contains(out, "there is no node") { // an attempt with an unknown outcome has done it
@@ -49,11 +49,11 @@ func (m *member) remove(args ...string) {
 }
 
 // In the end no machine is left that has seen the first objects being written.
-func TestGrowAndReplaceEveryMember(t *testing.T) {
+func TestGrowAndReplaceEveryNode(t *testing.T) {
 	a := alone(t, "--default-encryption", "AES256")
 	a.fill(0, 30)
 	grown, n := make(chan struct{}), 30
-	var b, c *member
+	var b, c *node
 	defer func() { <-grown }()
 	go func() { defer close(grown); b = a.add(); c = b.add() }()
 	for growing := true; growing; n++ {
@@ -65,7 +65,7 @@ func TestGrowAndReplaceEveryMember(t *testing.T) {
 		}
 	}
 	if s := a.settle(); s.Tolerates != 1 {
-		t.Fatalf("three members: %+v", s)
+		t.Fatalf("three nodes: %+v", s)
 	}
 	b.refuses("drain it first", "cluster", "remove", a.name)
 	b.refuses("stop it before", "cluster", "remove", "--force", a.name)
@@ -82,7 +82,7 @@ func TestGrowAndReplaceEveryMember(t *testing.T) {
 	wantError(t, a.Start(), "was removed")
 
 	e := d.add()
-	if out := d.cli("cluster", "plan", "drain", b.name); !strings.Contains(out, "3 voters, and 3 replicas") || d.settle().Members[0].State != "active" {
+	if out := d.cli("cluster", "plan", "drain", b.name); !strings.Contains(out, "3 voters, and 3 replicas") || d.settle().Nodes[0].State != "active" {
 		t.Fatalf("the plan says %s", out)
 	}
 	d.cli("cluster", "drain", c.name)
@@ -99,7 +99,7 @@ func TestGrowAndReplaceEveryMember(t *testing.T) {
 }
 
 func TestJoinIsRefused(t *testing.T) {
-	a, used, b := alone(t), alone(t), machine(t)
+	a, used, b := alone(t), alone(t), newNode(t)
 	used.fill(0, 7)
 	testutil.Must(t, used.Stop(t.Context()))
 	token := a.token()
@@ -114,7 +114,7 @@ func TestJoinIsRefused(t *testing.T) {
 		t.Fatalf("after refusals only: %s", out)
 	}
 	testutil.Must(t, b.serve("--join", token))
-	wantError(t, machine(t).serve("--join", token), "used already")
+	wantError(t, newNode(t).serve("--join", token), "used already")
 	testutil.Must(t, b.Stop(t.Context()))
 	wantError(t, b.serve("--join", used.token()), "another cluster")
 }
@@ -137,7 +137,7 @@ func TestRecoverTheSurvivorOfTwo(t *testing.T) {
 }
 
 // Only a and b have the last objects, and c has heard nothing of b since its folder was copied.
-func TestOlderCopyOfAFolder(t *testing.T) {
+func TestNodeWithOutdatedDirectoryElectsNobody(t *testing.T) {
 	t.Parallel()
 	a, b, c := three(t)
 	a.fill(0, 1)
@@ -157,15 +157,15 @@ func TestOlderCopyOfAFolder(t *testing.T) {
 	testutil.Must(t, a.Start())
 	c.check(7)
 	if log := a.LogTail(1 << 20); strings.Contains(log, "is a copy") {
-		t.Errorf("a folder that was left alone is taken for a copy:\n%s", log)
+		t.Errorf("an unchanged data directory was mistaken for an outdated copy:\n%s", log)
 	}
 }
 
-func TestAnyMemberAnswers(t *testing.T) {
+func TestAnyNodeServesCurrentState(t *testing.T) {
 	t.Parallel()
 	a, b, c := three(t, "--delete-grace", "1s")
 	a.fill(0, 7)
-	t.Run("keys and policies hold at once", func(t *testing.T) {
+	t.Run("keys and policies take effect at once", func(t *testing.T) {
 		for i := range 5 {
 			user := b.target()
 			user.Access = fmt.Sprint("AKIAANOTHERUSER0000", i)
@@ -186,9 +186,9 @@ func TestAnyMemberAnswers(t *testing.T) {
 			read("InvalidAccessKeyId")
 		}
 	})
-	t.Run("a bucket is made and deleted through all at once", func(t *testing.T) {
+	t.Run("a bucket is created and deleted through all nodes at once", func(t *testing.T) {
 		var all sync.WaitGroup
-		for _, m := range []*member{a, b, c} {
+		for _, m := range []*node{a, b, c} {
 			all.Go(func() {
 				status := func(method, path string) int {
 					return do(t, m.target(), wire.Request{Method: method, Path: path}).Status
@@ -206,8 +206,8 @@ func TestAnyMemberAnswers(t *testing.T) {
 		a.want(200, wire.Request{Method: "PUT", Path: "/race"})
 		b.want(200, wire.Request{Method: "PUT", Path: "/race/last"})
 	})
-	t.Run("but not one that is cut off", func(t *testing.T) {
-		a.deafen(b, c)
+	t.Run("a partitioned node refuses requests", func(t *testing.T) {
+		a.dropPacketsFrom(b, c)
 		b.fill(7, 14)
 		if r, err := a.target().Do(&wire.Request{Method: "GET", Path: "/data/7"}); err != nil || r.Code() != "ServiceUnavailable" {
 			t.Errorf("GET: %v, %v; want ServiceUnavailable", r, err)
@@ -217,7 +217,7 @@ func TestAnyMemberAnswers(t *testing.T) {
 		if r.Body.Close(); r.StatusCode != 503 || !strings.Contains(a.cli("cluster", "status"), "serves no requests") {
 			t.Errorf("/readyz says %s, and status %s", r.Status, a.cli("cluster", "status"))
 		}
-		a.deafen()
+		a.dropPacketsFrom()
 		a.check(14)
 	})
 	t.Run("also at a new address", func(t *testing.T) {
@@ -227,9 +227,9 @@ func TestAnyMemberAnswers(t *testing.T) {
 	})
 	t.Run("copies are completed and collected everywhere", func(t *testing.T) {
 		each := func(blobs int64) {
-			_, err := b.ClusterWhen(patience, func(s harness.Cluster) bool {
-				return s.Members[0].Blobs >= blobs && s.Members[0].Blobs <= 10*blobs &&
-					s.Members[1].Blobs == s.Members[0].Blobs && s.Members[2].Blobs == s.Members[0].Blobs
+			_, err := b.ClusterWhen(waitTimeout, func(s harness.Cluster) bool {
+				return s.Nodes[0].Blobs >= blobs && s.Nodes[0].Blobs <= 10*blobs &&
+					s.Nodes[1].Blobs == s.Nodes[0].Blobs && s.Nodes[2].Blobs == s.Nodes[0].Blobs
 			})
 			testutil.Must(t, err)
 		}
@@ -237,21 +237,21 @@ func TestAnyMemberAnswers(t *testing.T) {
 		for n := range 14 {
 			c.want(204, wire.Request{Method: "DELETE", Path: fmt.Sprint("/data/", n)})
 		}
-		_, err := b.ClusterWhen(patience, func(s harness.Cluster) bool {
-			return max(s.Members[0].Blobs, s.Members[1].Blobs, s.Members[2].Blobs) < 3
+		_, err := b.ClusterWhen(waitTimeout, func(s harness.Cluster) bool {
+			return max(s.Nodes[0].Blobs, s.Nodes[1].Blobs, s.Nodes[2].Blobs) < 3
 		})
 		testutil.Must(t, err)
 	})
 }
 
-func (m *member) aws(args ...string) string {
+func (m *node) aws(args ...string) string {
 	env := append(m.AWSEnv(), "AWS_MAX_ATTEMPTS=10")
 	return strings.TrimSpace(harness.Run(m.t, harness.Command{Path: harness.Tool(m.t, "aws1"), Env: env, Args: args, Timeout: time.Hour}))
 }
 
 // The AWS CLI copies files in through one member and out through another, while the third is killed and comes back. An
 // instance that was launched through a member without a hypervisor keeps running.
-func TestSync(t *testing.T) {
+func TestCLISyncSurvivesANodeKill(t *testing.T) {
 	a := alone(t, "--hypervisor", "test")
 	b, c := a.add(), a.add()
 	in, out := t.TempDir(), t.TempDir()
@@ -291,7 +291,7 @@ func TestSync(t *testing.T) {
 }
 
 // The member that is backed up has no body at all, another is away, and objects are being replaced.
-func TestBackup(t *testing.T) {
+func TestBackupOfOneNodeRestoresTheCluster(t *testing.T) {
 	t.Setenv("AUREOLE_BACKUP_PASSPHRASE", "correct horse battery")
 	a, b, c := three(t, "--default-encryption", "AES256", "--delete-grace", "1s")
 	d := a.add()
@@ -315,10 +315,10 @@ func TestBackup(t *testing.T) {
 		}
 		return nil
 	})
-	for _, m := range []*member{a, b, d} {
+	for _, m := range []*node{a, b, d} {
 		m.Kill()
 	}
-	restored := machine(t)
+	restored := newNode(t)
 	sh(t, `"$AUREOLE_TEST_BINARY" restore "$1" --data "$2"`, place, restored.disk)
 	testutil.Must(t, restored.serve())
 	restored.check(21)
@@ -326,7 +326,7 @@ func TestBackup(t *testing.T) {
 }
 
 // fillDuring writes the first n objects again and again while f runs.
-func (m *member) fillDuring(n int, f func()) {
+func (m *node) fillDuring(n int, f func()) {
 	var done atomic.Bool
 	var writing sync.WaitGroup
 	defer writing.Wait()

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestMachinesCLI: the describe commands of both generations of the AWS CLI, with filters, queries and pages.
-func TestMachinesCLI(t *testing.T) {
+// TestCLIDescribesInstances: the describe commands of both generations of the AWS CLI, with filters, queries and pages.
+func TestCLIDescribesInstances(t *testing.T) {
 	s := startTest(t)
 	image := importEmpty(t, s)
 	for _, name := range harness.AWSCLIs() {

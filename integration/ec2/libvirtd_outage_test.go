@@ -20,7 +20,7 @@ import (
 
 // libvirtd may come late, go, and come back: S3 and the guests do not notice, calls are refused only while there was never a
 // libvirtd, and what happened while it was away shows within two seconds.
-func TestDaemonAway(t *testing.T) {
+func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 	d := newDaemons(t)
 	c := start(t, "libvirt", "--libvirt-socket", d.socket())
 	c.virsh = d.uri()
@@ -143,15 +143,15 @@ func (c *cloud) readyz(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	var said struct {
+	var output struct {
 		Ready  bool
 		Limits []string
 	}
-	if err := json.NewDecoder(resp.Body).Decode(&said); err != nil {
+	if err := json.NewDecoder(resp.Body).Decode(&output); err != nil {
 		t.Fatal(err)
 	}
-	if !said.Ready || resp.StatusCode != http.StatusOK {
-		t.Fatalf("/readyz: %s %+v", resp.Status, said)
+	if !output.Ready || resp.StatusCode != http.StatusOK {
+		t.Fatalf("/readyz: %s %+v", resp.Status, output)
 	}
-	return said.Limits
+	return output.Limits
 }
