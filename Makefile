@@ -56,7 +56,7 @@ test-system: build setup-system ## networks, guests, a cluster and the main clie
 
 test-long: build build-race setup ## fuzzing, then all tests with the race detector and new seeds; as root, an hour
 	rm -rf bin/test/responses && mkdir -p bin/test/responses
-	AUREOLE_TEST_ANSWERS=$(CURDIR)/bin/test/responses FUZZTIME=$(FUZZTIME) $(RUNTESTS) test-long -count=1 $(TESTFLAGS)
+	AUREOLE_TEST_RESPONSES=$(CURDIR)/bin/test/responses FUZZTIME=$(FUZZTIME) $(RUNTESTS) test-long -count=1 $(TESTFLAGS)
 
 setup-system: ## install what "make test-system" needs
 	bash .ci/compiler

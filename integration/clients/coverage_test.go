@@ -18,11 +18,11 @@ import (
 // that the API reference, the service model or the list of error codes has for it. "" is a step of features.json or refusals.json, or for denials the
 // matrix of TestOperationsRefused; "never: …" says why an error cannot happen here.
 type covered struct {
-	Success string            `json:"success"`
-	Answer  string            `json:"answer"` // where there is no success: the error that everybody who may ask is answered
-	Denied  string            `json:"denied"`
-	Denial  string            `json:"denial"` // the error of denials, if it is not AccessDenied
-	Errors  map[string]string `json:"errors"`
+	Success  string            `json:"success"`
+	Response string            `json:"answer"` // where there is no success: the error that everybody who may ask is answered
+	Denied   string            `json:"denied"`
+	Denial   string            `json:"denial"` // the error of denials, if it is not AccessDenied
+	Errors   map[string]string `json:"errors"`
 }
 
 // TestCoverage holds coverage.json against the table of operations and against what the tests do: an operation without a line, a line

@@ -60,7 +60,7 @@ func (s sandbox) goTest(when, want string, env ...string) {
 	cmd := exec.Command("go", "test", "-trimpath", "-vet=off", "./integration/probe")
 	cmd.Dir = s.root
 	cmd.Env = append(os.Environ(), "GOFLAGS=", "CGO_ENABLED=0", "AUREOLE_TEST_BINARY=", "AUREOLE_TEST_RACE=",
-		"AUREOLE_TEST_CLUSTER=", "AUREOLE_TEST_ANSWERS=")
+		"AUREOLE_TEST_CLUSTER=", "AUREOLE_TEST_RESPONSES=")
 	cmd.Env = append(cmd.Env, env...)
 	if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), want) {
 		s.t.Fatalf("go test %s printed\n%s\nwant %q", when, out, want)

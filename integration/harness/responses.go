@@ -12,14 +12,14 @@ import (
 	"time"
 )
 
-// responsesDir is the environment variable with the folder where tests store the results of all operations.
-// integration/answers reads them.
-const responsesDir = "AUREOLE_TEST_ANSWERS"
+// responsesDir is the environment variable with the directory where tests store the results of all operations.
+// integration/responses reads them.
+const responsesDir = "AUREOLE_TEST_RESPONSES"
 
 // Response is an operation and the error code that it returned, or "" for success.
 type Response struct{ Operation, Code string }
 
-// RecordResponses stores which results the operations returned during a test. It does nothing if answersDir is not set.
+// RecordResponses stores which results the operations returned during a test. It does nothing if responsesDir is not set.
 func RecordResponses(t testing.TB, responses map[Response]bool) {
 	t.Helper()
 	dir := os.Getenv(responsesDir)

@@ -54,7 +54,7 @@ func All() []Tier {
 		{Target: "test-long", Tag: "long", About: "fuzzing, all clients, kills, deaths, upgrade; needs root", Steps: []Step{
 			{Command: []string{"bash", ".ci/fuzz"}},
 			{Packages: all, Except: guests, Tags: "system,long", Race: true, Timeout: "55m"},
-			{Command: []string{"go", "run", "./integration/answers", "integration/clients/coverage.json", Responses}},
+			{Command: []string{"go", "run", "./integration/responses", "integration/clients/coverage.json", Responses}},
 			{Packages: append(goSDK, kills...), RaceServer: true, Timeout: "55m"},
 			{Packages: guests, Tags: "system,long", Race: true, Timeout: "55m"},
 		}},
