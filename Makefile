@@ -16,7 +16,7 @@ TESTFLAGS ?=
 FUZZTIME ?= 5
 # How often "make kills" kills the server under each load.
 KILLS    ?= 60
-# Servers that "make damage" starts on a damaged folder.
+# Servers that "make damage" starts on a damaged directory.
 DAMAGES  ?= 3000
 
 # Every go command gets the flags of "make build", so that all targets share the compiled packages.
@@ -27,7 +27,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 .PHONY: run cluster build build-race test test-race test-system test-long setup-system setup lint fuzz bench clean
 .PHONY: mirrors damage terraform automation roles warm kills faults
 
-# As root it also installs and starts what virtual machines need, and makes a machine image. AUREOLE_HYPERVISOR=off: S3 only.
+# As root it also installs and starts what virtual machines need, and builds a machine image. AUREOLE_HYPERVISOR=off: S3 only.
 run: build ## build and serve, by default from ./data on 127.0.0.1:9000
 	@exec sh cmd/aureole/run.sh ./$(BIN) $(ARGS)
 
@@ -66,7 +66,7 @@ setup: ## install what "make test-long" needs
 	bash .ci/compiler
 	sh integration/setup.sh long
 
-mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale copies, takeovers, and kills during migrations
+mirrors: setup ## mirrored volumes on three simulated hosts: snapshots, stale mirrors, takeovers, and kills during migrations
 	$(GO) test -tags system,long,mirrors -timeout 1h -v -run 'Mirror|TestMigration' ./integration/hosts -hosts.disks -hosts.move-kills 6
 
 .PHONY: deaths
@@ -76,7 +76,7 @@ deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs
 	$(GO) test -tags system,long -timeout 2h -v -skip 'TestPlace|TestComputeOnly' ./integration/hosts -hosts.stores 3 -hosts.disks -hosts.outages 2 -hosts.deaths 6
 	sh integration/hosts/mutants.sh
 
-damage: ## hurt the files of a store and of a data folder at thousands of places: nothing may be lost without a word
+damage: ## damage the files of a store and of a data directory at thousands of places: every loss must be reported
 	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamage$$' ./storage/kv/local -damage.places 200
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestDamagedDirectory$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
 
@@ -91,10 +91,10 @@ automation: setup ## Ansible's collection and Packer's builder for AWS against E
 roles: setup ## the AWS CLI in a Debian guest, with the role of its instance; some minutes
 	$(GO) test -tags system,long,roles -timeout 40m -run 'TestInstanceRole$$' -v ./integration/cloudinit
 
-warm: setup ## launches of a warm image against cold ones, and a hundred copies at once; needs 10 GB of memory
+warm: setup ## launches of a warm image against cold ones, and a hundred warm instances at once; needs 10 GB of memory
 	$(GO) test -tags system,long,warm -timeout 40m -p 1 -run TestWarm -v ./integration/ec2 ./integration/cloudinit
 
-kills: setup ## kill -9 under load, KILLS times on one device and on three, with every answered write read back; "make test-long" does so 25 times
+kills: setup ## kill -9 under load, KILLS times on one device and on three, with every acknowledged write read back; "make test-long" does so 25 times
 	$(GO) test -tags system,long -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS)
 	$(GO) test -tags system,long -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS) -crash.devices=3
 	$(GO) test -tags system,long -timeout 2h -v ./integration/linear -linear.length=$(KILLS)s -linear.kills=$(KILLS)
