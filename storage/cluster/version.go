@@ -64,7 +64,7 @@ func (s *Store) observeVersion(v kv.Version) { s.version.Store(int64(max(v, s.Ve
 // checkVersion returns ErrNewerVersion if this program must not use the store.
 func (s *Store) checkVersion() error {
 	if v := s.Version(); v > s.program {
-		return fmt.Errorf("%w: the store has cluster version %d, and the program knows versions up to %d; run a newer program",
+		return fmt.Errorf("%w: the store has cluster version %d, and the program knows up to %d; upgrade it",
 			ErrNewerVersion, v, s.program)
 	}
 	return nil
@@ -103,7 +103,7 @@ func (n *Node) raiseVersion(ctx context.Context) error {
 	})
 	if err == nil {
 		n.Refresh()
-		n.cfg.Logger.Info("the cluster version has risen; nodes can no longer go back to an older program", "version", lowest)
+		n.cfg.Logger.Info("the cluster version has risen; no node may go back to an older program", "version", lowest)
 	}
 	return err
 }

@@ -178,7 +178,8 @@ func TestOlderProgramDoesNotStartInANewerCluster(t *testing.T) {
 	withCluster(t, 3, func(c *testCluster) {
 		for _, id := range []string{"c", "host"} {
 			if err := c.restart(id, 2); !errors.Is(err, ErrNewerVersion) {
-				c.t.Errorf("starting %s with version 2 in a cluster of version 3 returned %v, want ErrNewerVersion", id, err)
+				c.t.Errorf("starting %s with version 2 in a cluster of version 3 returned %v, want ErrNewerVersion",
+					id, err)
 			}
 			c.upgrade(3, id)
 		}
@@ -191,7 +192,8 @@ func TestNodeStopsWorkingWhenItLearnsOfANewerVersion(t *testing.T) {
 		c.upgrade(3, "a", "b")
 		c.stop("c")
 		ctx := c.t.Context()
-		c.check("raise the version", ChangeRoster(ctx, c.running["a"].store, func(r *Roster) error { r.Version = 3; return nil }))
+		raise := func(r *Roster) error { r.Version = 3; return nil }
+		c.check("raise the version", ChangeRoster(ctx, c.running["a"].store, raise))
 		if err := c.restart("c", 2); !errors.Is(err, ErrNewerVersion) {
 			c.t.Errorf("starting a node that was stopped when the version rose returned %v, want ErrNewerVersion", err)
 		}
@@ -216,12 +218,15 @@ func TestOlderProgramIsNotAdmitted(t *testing.T) {
 		{2, ``, ErrRefused}, {3, `"version":2,`, ErrRefused},
 	} {
 		var a joinRequest
-		if err := json.Unmarshal([]byte(`{`+tc.field+`"member":{"id":"new","name":"new","address":"new:1"}}`), &a); err != nil {
+		request := `{` + tc.field + `"member":{"id":"new","name":"new","address":"new:1"}}`
+		if err := json.Unmarshal([]byte(request), &a); err != nil {
 			t.Fatal(err)
 		}
-		r := &Roster{Version: tc.cluster, Invitations: []invitation{{Hash: hashOf(nil), Expires: time.Now().Add(time.Hour)}}}
+		invited := []invitation{{Hash: hashOf(nil), Expires: time.Now().Add(time.Hour)}}
+		r := &Roster{Version: tc.cluster, Invitations: invited}
 		if err := new(Node).admit(r, &a); !errors.Is(err, tc.want) {
-			t.Errorf("admitting {%s} to a cluster of version %d returned %v, want %v", tc.field, tc.cluster, err, tc.want)
+			t.Errorf("admitting {%s} to a cluster of version %d returned %v, want %v",
+				tc.field, tc.cluster, err, tc.want)
 		}
 	}
 }
@@ -234,7 +239,8 @@ func TestSingleNodeHasTheVersionOfItsProgram(t *testing.T) {
 	}{{2, 2, nil}, {2, 2, nil}, {3, 3, nil}, {2, 3, ErrNewerVersion}, {3, 3, nil}} {
 		s := c.openStore("a", step.program)
 		if err := c.load(s, true); !errors.Is(err, step.err) || s.Version() != step.want {
-			t.Errorf("a program of version %d loaded version %d, %v; want %d, %v", step.program, s.Version(), err, step.want, step.err)
+			t.Errorf("a program of version %d loaded version %d, %v; want %d, %v",
+				step.program, s.Version(), err, step.want, step.err)
 		}
 		c.check("close the store", s.Close())
 	}

@@ -46,7 +46,8 @@ func TestManifestDecodesToTheTablesThatPebbleReports(t *testing.T) {
 	for _, format := range formatsInUse() {
 		db, c := openPebble(t, vfs.NewMem(), format)
 		for i := range 4 {
-			err := errors.Join(db.Set(fmt.Append(nil, "a", i), nil, nil), db.Set(fmt.Append(nil, "z", i), nil, nil), db.Flush())
+			err := errors.Join(db.Set(fmt.Append(nil, "a", i), nil, nil), db.Set(fmt.Append(nil, "z", i), nil, nil),
+				db.Flush())
 			if i == 1 { // so that the manifest also removes tables
 				err = errors.Join(err, db.Compact(t.Context(), []byte("a"), []byte("zz"), false))
 			}
@@ -61,7 +62,8 @@ func TestManifestDecodesToTheTablesThatPebbleReports(t *testing.T) {
 		want := make(map[uint64]Table)
 		for level, tables := range levels {
 			for _, in := range tables {
-				want[uint64(in.FileNum)] = Table{uint64(in.FileNum), level, int64(in.Size), in.Smallest.UserKey, in.Largest.UserKey}
+				n := uint64(in.FileNum)
+				want[n] = Table{n, level, int64(in.Size), in.Smallest.UserKey, in.Largest.UserKey}
 			}
 		}
 		names, err := c.fs.List(c.dir)
@@ -85,7 +87,9 @@ func TestManifestDecodesToTheTablesThatPebbleReports(t *testing.T) {
 func TestLogsAreDecodedAndEncodedAsPebbleDoes(t *testing.T) {
 	for _, format := range formatsInUse() {
 		for _, first := range []bool{true, false} {
-			t.Run(fmt.Sprintf("format %d, first log %t", format, first), func(t *testing.T) { testLog(t, format, first) })
+			t.Run(fmt.Sprintf("format %d, first log %t", format, first), func(t *testing.T) {
+				testLog(t, format, first)
+			})
 		}
 	}
 }

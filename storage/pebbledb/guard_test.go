@@ -7,6 +7,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -28,100 +29,102 @@ func content(t *testing.T, fsys vfs.FS, name string) string {
 // TestFailedGuardChangesNothing checks that no files are changed after a failure. The next start may read an unsynced
 // manifest, and then it needs every file in it.
 func TestFailedGuardChangesNothing(t *testing.T) {
-	disk := vfs.NewMem()
-	if err := disk.MkdirAll("d", 0o700); err != nil {
-		t.Fatal(err)
-	}
-	g := NewGuard(disk, "./d/", slog.New(slog.DiscardHandler))
-	g.Release() // without delays
-	files := map[string]vfs.File{}
-	for _, name := range []string{"d/1.log", "d/2.sst", "d/MANIFEST-3"} {
-		f, err := g.Create(name, vfs.WriteCategoryUnspecified)
-		if err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		if err := disk.MkdirAll("d", 0o700); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := f.Write([]byte("before")); err != nil {
-			t.Fatal(err)
+		g := NewGuard(disk, "./d/", slog.New(slog.DiscardHandler))
+		g.Release() // without delays
+		files := map[string]vfs.File{}
+		for _, name := range []string{"d/1.log", "d/2.sst", "d/MANIFEST-3"} {
+			f, err := g.Create(name, vfs.WriteCategoryUnspecified)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if _, err := f.Write([]byte("before")); err != nil {
+				t.Fatal(err)
+			}
+			files[name] = f
 		}
-		files[name] = f
-	}
-	if g.Err() != nil {
-		t.Fatal("failed without a cause")
-	}
-	cause := errors.New("cause")
-	_ = g.Fail("test", "store", cause)
-	_ = g.Fail("test", "store", errors.New("a later one"))
-	if err := g.Err(); !errors.Is(err, cause) {
-		t.Errorf("cause is %v", err)
-	}
+		if g.Err() != nil {
+			t.Fatal("failed without a cause")
+		}
+		cause := errors.New("cause")
+		_ = g.Fail("test", "store", cause)
+		_ = g.Fail("test", "store", errors.New("a later one"))
+		if err := g.Err(); !errors.Is(err, cause) {
+			t.Errorf("cause is %v", err)
+		}
 
-	// Writes to the log seem to succeed. All other operations return an error.
-	if n, err := files["d/1.log"].Write([]byte("after")); n != 5 || err != nil {
-		t.Errorf("log write: %d, %v", n, err)
-	}
-	if err := files["d/1.log"].SyncData(); err != nil {
-		t.Errorf("log sync: %v", err)
-	}
-	for _, name := range []string{"d/2.sst", "d/MANIFEST-3"} {
-		if _, err := files[name].Write([]byte("after")); !errors.Is(err, cause) {
-			t.Errorf("%s: write: %v", name, err)
+		// Writes to the log seem to succeed. All other operations return an error.
+		if n, err := files["d/1.log"].Write([]byte("after")); n != 5 || err != nil {
+			t.Errorf("log write: %d, %v", n, err)
 		}
-		if err := files[name].Sync(); !errors.Is(err, cause) {
-			t.Errorf("%s: sync: %v", name, err)
+		if err := files["d/1.log"].SyncData(); err != nil {
+			t.Errorf("log sync: %v", err)
 		}
-	}
-	for name, f := range files {
-		if err := f.Close(); err != nil {
-			t.Errorf("%s: close: %v", name, err)
+		for _, name := range []string{"d/2.sst", "d/MANIFEST-3"} {
+			if _, err := files[name].Write([]byte("after")); !errors.Is(err, cause) {
+				t.Errorf("%s: write: %v", name, err)
+			}
+			if err := files[name].Sync(); !errors.Is(err, cause) {
+				t.Errorf("%s: sync: %v", name, err)
+			}
 		}
-		if err := g.Remove(name); err != nil {
-			t.Errorf("%s: remove: %v", name, err)
+		for name, f := range files {
+			if err := f.Close(); err != nil {
+				t.Errorf("%s: close: %v", name, err)
+			}
+			if err := g.Remove(name); err != nil {
+				t.Errorf("%s: remove: %v", name, err)
+			}
 		}
-	}
-	if err := g.RemoveAll("d"); err != nil {
-		t.Errorf("remove all: %v", err)
-	}
-	for _, make := range []func(string) (vfs.File, error){
-		func(n string) (vfs.File, error) { return g.Create(n, vfs.WriteCategoryUnspecified) },
-		func(n string) (vfs.File, error) { return g.ReuseForWrite("d/1.log", n, vfs.WriteCategoryUnspecified) },
-		func(n string) (vfs.File, error) { return g.OpenReadWrite(n, vfs.WriteCategoryUnspecified) },
-	} {
-		f, err := make("d/9.log")
+		if err := g.RemoveAll("d"); err != nil {
+			t.Errorf("remove all: %v", err)
+		}
+		for _, make := range []func(string) (vfs.File, error){
+			func(n string) (vfs.File, error) { return g.Create(n, vfs.WriteCategoryUnspecified) },
+			func(n string) (vfs.File, error) { return g.ReuseForWrite("d/1.log", n, vfs.WriteCategoryUnspecified) },
+			func(n string) (vfs.File, error) { return g.OpenReadWrite(n, vfs.WriteCategoryUnspecified) },
+		} {
+			f, err := make("d/9.log")
+			if err != nil {
+				t.Fatalf("a new log: %v", err)
+			}
+			if _, err := f.Write([]byte("after")); err != nil {
+				t.Error(err)
+			}
+			if _, err := f.Stat(); err != nil {
+				t.Error(err)
+			}
+			if err := f.Close(); err != nil {
+				t.Error(err)
+			}
+			if _, err := make("d/9.sst"); !errors.Is(err, cause) {
+				t.Errorf("a new table: %v", err)
+			}
+		}
+		if err := g.Rename("d/1.log", "d/8.log"); !errors.Is(err, cause) {
+			t.Errorf("rename: %v", err)
+		}
+		if err := g.Link("d/1.log", "d/8.log"); !errors.Is(err, cause) {
+			t.Errorf("link: %v", err)
+		}
+		names, err := disk.List("d")
 		if err != nil {
-			t.Fatalf("a new log: %v", err)
+			t.Fatal(err)
 		}
-		if _, err := f.Write([]byte("after")); err != nil {
-			t.Error(err)
+		slices.Sort(names)
+		if want := []string{"1.log", "2.sst", "MANIFEST-3"}; !slices.Equal(names, want) {
+			t.Errorf("the folder holds %q, want %q", names, want)
 		}
-		if _, err := f.Stat(); err != nil {
-			t.Error(err)
+		for name := range files {
+			if got := content(t, disk, name); got != "before" {
+				t.Errorf("%s holds %q", name, got)
+			}
 		}
-		if err := f.Close(); err != nil {
-			t.Error(err)
-		}
-		if _, err := make("d/9.sst"); !errors.Is(err, cause) {
-			t.Errorf("a new table: %v", err)
-		}
-	}
-	if err := g.Rename("d/1.log", "d/8.log"); !errors.Is(err, cause) {
-		t.Errorf("rename: %v", err)
-	}
-	if err := g.Link("d/1.log", "d/8.log"); !errors.Is(err, cause) {
-		t.Errorf("link: %v", err)
-	}
-	names, err := disk.List("d")
-	if err != nil {
-		t.Fatal(err)
-	}
-	slices.Sort(names)
-	if want := []string{"1.log", "2.sst", "MANIFEST-3"}; !slices.Equal(names, want) {
-		t.Errorf("the folder holds %q, want %q", names, want)
-	}
-	for name := range files {
-		if got := content(t, disk, name); got != "before" {
-			t.Errorf("%s holds %q", name, got)
-		}
-	}
+	})
 }
 
 // scripted lets operations on a file fail in a given order. A failed write first writes a part of the data.
@@ -167,22 +170,24 @@ func (s scriptedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 
 // TestFullLogIsWrittenOn checks that a write to the log that failed on a full device continues at the right position later.
 func TestFullLogIsWrittenOn(t *testing.T) {
-	disk := scriptedFS{vfs.NewMem(), &scripted{writes: []error{syscall.ENOSPC, syscall.ENOSPC}}}
-	g := NewGuard(disk, "", slog.New(slog.DiscardHandler))
-	defer g.Release()
-	f, err := g.Create("1.log", vfs.WriteCategoryUnspecified)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if n, err := f.Write([]byte("0123456789")); n != 10 || err != nil {
-		t.Fatal(n, err)
-	}
-	if got := content(t, disk.MemFS, "1.log"); got != "0123456789" {
-		t.Errorf("the log holds %q", got)
-	}
-	if err := g.Err(); err != nil {
-		t.Errorf("a full device is a failure: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		disk := scriptedFS{vfs.NewMem(), &scripted{writes: []error{syscall.ENOSPC, syscall.ENOSPC}}}
+		g := NewGuard(disk, "", slog.New(slog.DiscardHandler))
+		defer g.Release()
+		f, err := g.Create("1.log", vfs.WriteCategoryUnspecified)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if n, err := f.Write([]byte("0123456789")); n != 10 || err != nil {
+			t.Fatal(n, err)
+		}
+		if got := content(t, disk.MemFS, "1.log"); got != "0123456789" {
+			t.Errorf("the log holds %q", got)
+		}
+		if err := g.Err(); err != nil {
+			t.Errorf("a full device is a failure: %v", err)
+		}
+	})
 }
 
 // TestFailedSyncIsNotRepeated checks that a failed sync is not tried again. The second sync would succeed, although the
