@@ -19,7 +19,7 @@ import (
 // matrix of TestOperationsRefused; "never: …" says why an error cannot happen here.
 type covered struct {
 	Success  string            `json:"success"`
-	Response string            `json:"answer"` // where there is no success: the error that everybody who may ask is answered
+	Response string            `json:"response"` // where there is no success: the error that everybody who may ask is answered
 	Denied   string            `json:"denied"`
 	Denial   string            `json:"denial"` // the error of denials, if it is not AccessDenied
 	Errors   map[string]string `json:"errors"`
