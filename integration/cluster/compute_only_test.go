@@ -69,7 +69,7 @@ func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	d.cli("cluster", "remove", m.name)
 	testutil.EventuallySucceeds(t, "it is refused", func() error {
 		if reply, err := m.target().Do(&wire.Request{Method: "GET", Path: "/data/1"}); err != nil || reply.Status != 503 {
-			return fmt.Errorf("%v, %v", reply, err)
+			return fmt.Errorf("GET returned %v, %v; want status 503", reply, err)
 		}
 		return nil
 	})

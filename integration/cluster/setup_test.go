@@ -57,7 +57,7 @@ type node struct {
 func sh(t testing.TB, script string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command("sh", append([]string{"-ec", script, "sh"}, args...)...).CombinedOutput(); err != nil {
-		t.Fatalf("%s %v: %v: %s", script, args, err, out)
+		t.Fatalf("the script %s with arguments %v failed: %v: %s", script, args, err, out)
 	}
 }
 

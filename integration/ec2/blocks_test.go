@@ -148,7 +148,7 @@ func TestEBSDirectAPIsReturnWrittenBlocks(t *testing.T) {
 	} {
 		for n, err := range all {
 			if code(err) != want {
-				t.Errorf("%s %d: %v", want, n, err)
+				t.Errorf("want %s from call %d, got %v", want, n, err)
 			}
 		}
 	}

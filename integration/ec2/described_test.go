@@ -120,7 +120,7 @@ func TestDescriptionsFollowChanges(t *testing.T) {
 			t.Errorf("before %s, nothing having changed:\n%s\n%s", change.what, dump(before), dump(again))
 		}
 		if err := change.do(); err != nil {
-			t.Fatalf("%s: %v", change.what, err)
+			t.Fatalf("the change %q failed: %v", change.what, err)
 		}
 		after := all()
 		if reflect.DeepEqual(before, after) {

@@ -174,7 +174,7 @@ func (l *diskLife) kill(action string, request func() error, stages ...stage) {
 	defer sent.Wait()
 	sent.Go(func() {
 		if refused, ok := errors.AsType[smithy.APIError](request()); ok {
-			t.Errorf("%s: %v", action, refused)
+			t.Errorf("the request to %s was refused: %v", action, refused)
 		}
 	})
 	if s.seen == nil {

@@ -268,7 +268,7 @@ func (s *shell) do(t *testing.T, command string) string {
 	defer session.Close()
 	out, err := session.CombinedOutput(command)
 	if err != nil {
-		t.Fatalf("%s: %v: %s", command, err, out)
+		t.Fatalf("the command %q failed in the guest: %v: %s", command, err, out)
 	}
 	return strings.TrimSpace(string(out))
 }

@@ -69,7 +69,7 @@ func convert(t *testing.T, from, format string, args ...string) string {
 	to := filepath.Join(t.TempDir(), "disk."+format)
 	out, err := exec.Command("qemu-img", append(append([]string{"convert", "-O", format}, args...), from, to)...).CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("qemu-img convert failed: %v: %s", err, out)
 	}
 	return to
 }
@@ -86,7 +86,7 @@ func TestImportedImagesBoot(t *testing.T) {
 		t.Fatal(err)
 	}
 	if out, err := exec.Command("qemu-img", "create", "-q", "-f", "qcow2", "-F", "raw", "-b", "/etc/passwd", chained, "1M").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("qemu-img create failed: %v: %s", err, out)
 	}
 	store := c.bucket(t, "disks", map[string]string{
 		"tiny.raw": raw, "tiny.qcow2": qcow2, "tiny.vmdk": convert(t, raw, "vmdk", "-o", "subformat=streamOptimized"), "garbage": garbage, "chained": chained,
@@ -156,16 +156,16 @@ func TestImportedImagesBoot(t *testing.T) {
 	for source, size := range map[string]int32{large: 6, web.URL + "/disk.qcow2": 1, "s3://disks/tiny.qcow2": 1} {
 		out, err := c.CLI("image", "import", source, "--name", "by command "+filepath.Base(source))
 		if err != nil {
-			t.Errorf("%s: %v", source, err)
+			t.Errorf("importing %s failed: %v", source, err)
 			continue
 		}
 		if err := ec2.NewImageAvailableWaiter(c.Client, func(o *ec2.ImageAvailableWaiterOptions) { o.MinDelay, o.MaxDelay = time.Second, time.Second }).
 			Wait(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{strings.TrimSpace(out)}}, time.Minute); err != nil {
-			t.Errorf("%s: %v", source, err)
+			t.Errorf("the image imported from %s did not become available: %v", source, err)
 		}
 		img, err := c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{strings.TrimSpace(out)}})
 		if err != nil || len(img.Images) != 1 || *img.Images[0].BlockDeviceMappings[0].Ebs.VolumeSize != size {
-			t.Errorf("%s: %+v, %v", source, img, err)
+			t.Errorf("DescribeImages after importing %s returned %+v, %v; want one image with the size of the source", source, img, err)
 		}
 		if source == large {
 			c.largeIsWhole(t, strings.TrimSpace(out))

@@ -273,7 +273,7 @@ func (c *cloud) act(ctx context.Context, t *testing.T, action string) {
 		}
 	}
 	if err != nil {
-		t.Errorf("%s: %v", action, err)
+		t.Errorf("the action %s failed: %v", action, err)
 	}
 }
 

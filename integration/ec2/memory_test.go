@@ -176,7 +176,7 @@ func TestWarmImageGivesEachInstanceItsOwnIdentity(t *testing.T) {
 	m.killWhen(t, "warm/*/*/console.log", func() bool { return false })
 	testutil.MustGet(m.CLI("image", "warm", m.image))(t)
 	if got := testutil.MustGet(m.DescribeFastLaunchImages(ctx, nil))(t).FastLaunchImages; len(got) != 1 || got[0].State != "enabled" {
-		t.Fatalf("%+v", got)
+		t.Fatalf("DescribeFastLaunchImages returned %+v, want one enabled image", got)
 	}
 	seen := map[string]bool{}
 	for range 2 {

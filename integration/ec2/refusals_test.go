@@ -177,7 +177,7 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 		"start the running": c.starting(running), "stop the stopped": c.stopping(stopped), "terminate what is gone": c.terminating(gone),
 	} {
 		if err := call(ctx); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want success", name, err)
 		}
 	}
 	if after := c.snapshot(t); after != before {

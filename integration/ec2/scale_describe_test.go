@@ -79,7 +79,7 @@ func (c *cloud) ask(t *testing.T, what string, n, want int, q describeCall) {
 		begin := time.Now()
 		got, err := q(t.Context(), client)
 		if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("the call %q failed: %v", what, err)
 		}
 		s.whole, s.server = append(s.whole, time.Since(begin)), append(s.server, watch.took)
 		if got != want {

@@ -100,7 +100,7 @@ func greedy(t *testing.T) []byte {
 	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", bin, "testdata/greedy/main.go")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("building the attacking program failed: %v: %s", err, out)
 	}
 	b, err := os.ReadFile(bin)
 	if err != nil {
@@ -119,7 +119,7 @@ func (s *shell) put(t *testing.T, name string, body []byte) {
 	defer session.Close()
 	session.Stdin = bytes.NewReader(body)
 	if out, err := session.CombinedOutput(fmt.Sprintf("cat >%s && chmod +x %[1]s", name)); err != nil {
-		t.Fatalf("%s: %v: %s", name, err, out)
+		t.Fatalf("copying %s to the guest failed: %v: %s", name, err, out)
 	}
 }
 

@@ -78,7 +78,7 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 	}
 	again()
 	if out, err := exec.Command("virsh", "destroy", stops).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("virsh destroy failed: %v: %s", err, out)
 	}
 	if i := c.await(t, stops, types.InstanceStateNameStopped, seen); reasonOf(i) != "Server.InternalError" || !strings.Contains(*i.StateReason.Message, "destroyed") {
 		t.Errorf("destroyed from outside: %s", aws.ToString(i.StateReason.Message))

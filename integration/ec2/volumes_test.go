@@ -36,7 +36,7 @@ func TestLaunchVolumesFollowTheirMappings(t *testing.T) {
 	for _, m := range i.BlockDeviceMappings {
 		at[*m.DeviceName] = *m.Ebs.VolumeId
 		if m.Ebs.Status != types.AttachmentStatusAttached || m.Ebs.AttachTime == nil || *m.Ebs.DeleteOnTermination != (*m.DeviceName != "/dev/sdf") {
-			t.Errorf("%s: %+v", *m.DeviceName, m.Ebs)
+			t.Errorf("the mapping of %s is %+v; want it attached, with an attach time, and deleted on termination unless it is /dev/sdf", *m.DeviceName, m.Ebs)
 		}
 	}
 	if len(at) != 3 {
@@ -53,7 +53,7 @@ func TestLaunchVolumesFollowTheirMappings(t *testing.T) {
 		}
 		if v.State != types.VolumeStateInUse || len(v.Attachments) != 1 || *v.Attachments[0].InstanceId != id || *v.Attachments[0].Device != device ||
 			len(v.Tags) != 1 || *v.AvailabilityZone != *i.Placement.AvailabilityZone {
-			t.Errorf("%s: %+v", device, v)
+			t.Errorf("the volume at %s is %+v; want it in use at that device of the instance, in the same zone, with one tag", device, v)
 		}
 	}
 	serial := func(device string) string { return strings.ReplaceAll(at[device], "-", "") }

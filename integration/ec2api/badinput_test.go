@@ -95,7 +95,7 @@ func TestEveryActionRefusesBadInput(t *testing.T) {
 	}
 	for _, a := range unsupported {
 		if status, code, message := ask("Action=" + a); status != 400 || code != "UnsupportedOperation" || message == "" {
-			t.Errorf("%s: %d %s", a, status, code)
+			t.Errorf("%s returned %d %s, want 400 UnsupportedOperation with a message", a, status, code)
 		}
 	}
 }

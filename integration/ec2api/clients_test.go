@@ -29,17 +29,17 @@ func TestCLIManagesResources(t *testing.T) {
 			}
 			var who struct{ Account, Arn string }
 			if aws(&who, "sts", "get-caller-identity"); !strings.HasSuffix(who.Arn, who.Account+":root") {
-				t.Errorf("%+v", who)
+				t.Errorf("get-caller-identity returned %+v, want the root of the account", who)
 			}
 			var made struct{ KeyName, KeyMaterial string }
 			aws(&made, "ec2", "create-key-pair", "--key-name", name, "--key-type", "ed25519", "--tag-specifications", "ResourceType=key-pair,Tags=[{Key=Name,Value=a b}]")
 			if !strings.HasPrefix(made.KeyMaterial, "-----BEGIN OPENSSH PRIVATE KEY-----") {
-				t.Errorf("%+v", made)
+				t.Errorf("create-key-pair returned %+v, want an OpenSSH private key", made)
 			}
 			var names []string
 			aws(&names, "ec2", "describe-key-pairs", "--filters", "Name=tag:Name,Values=a*", "Name=key-name,Values="+name, "--query", "KeyPairs[].KeyName")
 			if len(names) != 1 || names[0] != name {
-				t.Errorf("%v", names)
+				t.Errorf("describe-key-pairs with filters returned %v, want only the new key pair", names)
 			}
 			var n int
 			aws(&n, "ec2", "describe-instance-types", "--page-size", "20", "--query", "length(InstanceTypes)")
@@ -53,7 +53,7 @@ func TestCLIManagesResources(t *testing.T) {
 			}
 			aws(&vpcs, "ec2", "describe-vpcs", "--filters", "Name=is-default,Values=true")
 			if len(vpcs.Vpcs) != 1 {
-				t.Errorf("%+v", vpcs)
+				t.Errorf("describe-vpcs returned %+v, want one default VPC", vpcs)
 			}
 		})
 	}

@@ -27,7 +27,7 @@ func TestResponsesAreCompressedOnRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 		if reply.Status != 200 {
-			t.Fatalf("%d %s", reply.Status, reply.Body)
+			t.Fatalf("the request returned %d %s, want status 200", reply.Status, reply.Body)
 		}
 		if reply.Header.Get("Content-Encoding") != "gzip" {
 			return reply.Body, false

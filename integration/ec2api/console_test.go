@@ -60,7 +60,7 @@ func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 	f.await(c, map[string]types.InstanceStateName{"talks": "terminated", "silent": "terminated"})
 	look("terminated")
 	if left, err := os.ReadDir(filepath.Join(machines, "instances")); err != nil || len(left) > 0 {
-		t.Errorf("%v %v", left, err)
+		t.Errorf("after termination the instances directory has %v (error %v), want it empty", left, err)
 	}
 	if err := s.Stop(ctx); err != nil {
 		t.Fatal(err)
@@ -76,7 +76,7 @@ func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 	}
 	look("after a restart")
 	if left, err := os.ReadDir(filepath.Join(machines, "consoles")); err != nil || len(left) != 1 || left[0].Name() != f.names["talks"]+".log" {
-		t.Errorf("%v %v", left, err)
+		t.Errorf("after a restart the consoles directory has %v (error %v), want only the log of the instance with output", left, err)
 	}
 }
 

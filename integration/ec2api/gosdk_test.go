@@ -23,13 +23,13 @@ func TestGoSDKManagesResources(t *testing.T) {
 	t.Run("regions and zones", func(t *testing.T) {
 		regions := ok[ec2.DescribeRegionsOutput](t)(c.DescribeRegions(ctx, &ec2.DescribeRegionsInput{})).Regions
 		if len(regions) != 1 || *regions[0].RegionName != s.Region || *regions[0].Endpoint != s.Host {
-			t.Errorf("%+v", regions)
+			t.Errorf("DescribeRegions returned %+v, want only the server's region and endpoint", regions)
 		}
 		zones := ok[ec2.DescribeAvailabilityZonesOutput](t)(c.DescribeAvailabilityZones(ctx, &ec2.DescribeAvailabilityZonesInput{
 			Filters: []types.Filter{filter("zone-id", "use1-az2", "use1-az3")},
 		})).AvailabilityZones
 		if len(zones) != 2 || *zones[0].ZoneName != "us-east-1b" || zones[0].State != types.AvailabilityZoneStateAvailable {
-			t.Errorf("%+v", zones)
+			t.Errorf("DescribeAvailabilityZones returned %+v, want two zones, the first being us-east-1b and available", zones)
 		}
 	})
 
@@ -49,7 +49,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 			public, _, _, _, err := ssh.ParseAuthorizedKey([]byte(*got.PublicKey))
 			if err != nil || string(public.Marshal()) != string(signer.PublicKey().Marshal()) || got.KeyType != kind || len(got.Tags) != 2 ||
 				*got.KeyFingerprint != *made.KeyFingerprint || got.CreateTime == nil {
-				t.Errorf("%+v %v", got, err)
+				t.Errorf("DescribeKeyPairs returned %+v (parse error %v); want the public key, type, fingerprint, tags and time of the created pair", got, err)
 			}
 			for _, tg := range got.Tags {
 				if tg.Value == nil {
@@ -66,7 +66,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 		}
 		all := ok[ec2.DescribeKeyPairsOutput](t)(c.DescribeKeyPairs(ctx, &ec2.DescribeKeyPairsInput{Filters: []types.Filter{filter("tag:Name", "*"), filter("key-name", "r?a")}})).KeyPairs
 		if len(all) != 1 || *all[0].KeyName != "rsa" {
-			t.Errorf("%+v", all)
+			t.Errorf("DescribeKeyPairs with wildcards returned %+v, want only the pair rsa", all)
 		}
 		for range 2 { // that it is gone already is a success
 			ok[ec2.DeleteKeyPairOutput](t)(c.DeleteKeyPair(ctx, &ec2.DeleteKeyPairInput{KeyName: aws.String("rsa")}))
@@ -82,7 +82,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 		ok[ec2.CreateTagsOutput](t)(c.CreateTags(ctx, &ec2.CreateTagsInput{Resources: ids, Tags: []types.Tag{tag("Team", "a"), tag("Stage", "")}}))
 		got := ok[ec2.DescribeTagsOutput](t)(c.DescribeTags(ctx, &ec2.DescribeTagsInput{Filters: []types.Filter{filter("resource-type", "subnet"), filter("key", "Team")}})).Tags
 		if len(got) != 2 || got[0].ResourceType != types.ResourceTypeSubnet || *got[0].Value != "a" {
-			t.Errorf("%+v", got)
+			t.Errorf("DescribeTags returned %+v, want two subnet tags, the first with the value a", got)
 		}
 		if n := len(ok[ec2.DescribeSubnetsOutput](t)(c.DescribeSubnets(ctx, &ec2.DescribeSubnetsInput{Filters: []types.Filter{filter("tag:Team", "a")}})).Subnets); n != 2 {
 			t.Errorf("%d subnets", n)
@@ -106,7 +106,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 			Filters:       []types.Filter{filter("burstable-performance-supported", "true")},
 		})).InstanceTypes
 		if len(types1) != 1 || *types1[0].MemoryInfo.SizeInMiB != 1024 || *types1[0].VCpuInfo.DefaultVCpus != 2 || types1[0].EbsInfo == nil || types1[0].NetworkInfo == nil {
-			t.Errorf("%+v", types1)
+			t.Errorf("DescribeInstanceTypes returned %+v, want one type with 1024 MiB, 2 vCPUs, and EBS and network information", types1)
 		}
 		n, pages := 0, ec2.NewDescribeInstanceTypesPaginator(c, &ec2.DescribeInstanceTypesInput{MaxResults: aws.Int32(10)})
 		seen := map[types.InstanceType]bool{}
@@ -125,7 +125,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 			LocationType: types.LocationTypeAvailabilityZone, Filters: []types.Filter{filter("instance-type", "t3.micro")},
 		})).InstanceTypeOfferings
 		if len(offers) != 3 {
-			t.Errorf("%+v", offers)
+			t.Errorf("DescribeInstanceTypeOfferings returned %+v, want three offerings", offers)
 		}
 	})
 
@@ -135,14 +135,14 @@ func TestGoSDKManagesResources(t *testing.T) {
 		})).AccountAttributes
 		vpc := ok[ec2.DescribeVpcsOutput](t)(c.DescribeVpcs(ctx, &ec2.DescribeVpcsInput{Filters: []types.Filter{filter("is-default", "true")}})).Vpcs
 		if len(a) != 1 || len(vpc) != 1 || *a[0].AttributeValues[0].AttributeValue != *vpc[0].VpcId {
-			t.Errorf("%+v %+v", a, vpc)
+			t.Errorf("the account attributes are %+v and the default VPCs %+v; want one attribute that names the one VPC", a, vpc)
 		}
 	})
 
 	t.Run("empty sets", func(t *testing.T) {
 		out := ok[ec2.DescribeVpcPeeringConnectionsOutput](t)(c.DescribeVpcPeeringConnections(ctx, &ec2.DescribeVpcPeeringConnectionsInput{}))
 		if out.VpcPeeringConnections == nil || len(out.VpcPeeringConnections) != 0 {
-			t.Errorf("%#v", out.VpcPeeringConnections)
+			t.Errorf("DescribeVpcPeeringConnections returned %#v, want an empty list that is not nil", out.VpcPeeringConnections)
 		}
 		_, err := c.DescribeVpcPeeringConnections(ctx, &ec2.DescribeVpcPeeringConnectionsInput{VpcPeeringConnectionIds: []string{"pcx-0123456789abcdef0"}})
 		refused(t, err, "InvalidVpcPeeringConnectionID.NotFound")

@@ -26,7 +26,7 @@ func TestCLIDescribesInstances(t *testing.T) {
 			out := aws("run-instances", "--image-id", image, "--instance-type", "t3.nano", "--count", "6", "--query", "Instances[].InstanceId",
 				"--tag-specifications", "ResourceType=instance,Tags=[{Key=Name,Value="+name+"-web}]", "ResourceType=volume,Tags=[{Key=Name,Value="+name+"-disk}]")
 			if err := json.Unmarshal([]byte(out), &ids); err != nil || len(ids) != 6 {
-				t.Fatalf("%v %s", err, out)
+				t.Fatalf("run-instances: decoding error %v, output %s; want six ids", err, out)
 			}
 			aws("wait", "instance-running", "--instance-ids", ids[0], ids[5])
 			for _, tc := range []struct{ command, want string }{

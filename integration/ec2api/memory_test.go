@@ -15,7 +15,7 @@ func TestFailedFastLaunchReportsItsReason(t *testing.T) {
 	image := importEmpty(t, s)
 	for kind, want := range map[string]string{"t3.nano": "have no guests", "m5.4xlarge": "at most 16384 MiB", "none": "Invalid value"} {
 		if out, err := s.CLI("image", "warm", image, "--type", kind); err == nil || !strings.Contains(out+err.Error(), want) {
-			t.Errorf("%s: %s %v", kind, out, err)
+			t.Errorf("image warm --type %s printed %q and returned %v, want a failure with its reason", kind, out, err)
 		}
 	}
 	got := ok[ec2.DescribeFastLaunchImagesOutput](t)(root(s).DescribeFastLaunchImages(t.Context(), nil)).FastLaunchImages[0]

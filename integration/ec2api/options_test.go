@@ -49,10 +49,10 @@ func TestRareLaunchOptionsRoundTrip(t *testing.T) {
 	stopped := ok[ec2.StopInstancesOutput](t)(c.StopInstances(ctx, &ec2.StopInstancesInput{InstanceIds: []string{id}, SkipOsShutdown: aws.Bool(true)})).StoppingInstances
 	ended := ok[ec2.TerminateInstancesOutput](t)(c.TerminateInstances(ctx, &ec2.TerminateInstancesInput{InstanceIds: []string{id, *second.InstanceId}, Force: aws.Bool(true), SkipOsShutdown: aws.Bool(true)})).TerminatingInstances
 	if len(stopped) != 1 || len(ended) != 2 {
-		t.Errorf("%+v %+v", stopped, ended)
+		t.Errorf("StopInstances returned %+v and TerminateInstances %+v, want one instance and two", stopped, ended)
 	}
 	gone := ok[ec2.DeregisterImageOutput](t)(c.DeregisterImage(ctx, &ec2.DeregisterImageInput{ImageId: &image, DeleteAssociatedSnapshots: aws.Bool(true)}))
 	if !aws.ToBool(gone.Return) {
-		t.Errorf("%+v", gone)
+		t.Errorf("DeregisterImage returned %+v, want Return to be true", gone)
 	}
 }

@@ -264,7 +264,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 	f.policy(t, all)
 	for _, form := range []string{"CreatePlacementGroup&GroupName=near&Strategy=cluster", plain + "&Placement.GroupName=near&Placement.AvailabilityZone=us-east-1b"} {
 		if _, a := f.ask(t, f.nobody, f.fill(t, "Action="+form)); a.Code != "" {
-			t.Fatalf("%s: %+v", form, a)
+			t.Fatalf("%s returned %+v, want success", form, a)
 		}
 	}
 	f.policy(t, all, deny("ec2:*", "ARN:subnet/*", `"StringEquals": {"ec2:AvailabilityZone": "us-east-1b"}`))
@@ -279,7 +279,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 		{"DescribeVpcs", "User: arn:aws:iam::<account>:user/nobody is not authorized to perform: ec2:DescribeVpcs because no identity-based policy allows the ec2:DescribeVpcs action"},
 	} {
 		if _, a := f.ask(t, f.nobody, f.fill(t, "Action="+tc.form)); !strings.Contains(a.Message, f.fillPolicy(tc.says)) {
-			t.Errorf("%s: %s", tc.form, a.Message)
+			t.Errorf("%s was refused with %q, which lacks the expected explanation", tc.form, a.Message)
 		}
 	}
 	f.policy(t, allow("ec2:*", "*"), deny("ec2:StopInstances", "*"))

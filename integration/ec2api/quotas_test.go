@@ -25,7 +25,7 @@ func TestQuotasAreEnforced(t *testing.T) {
 		t.Helper()
 		reply, a := f.ask(t, f.owner, f.fill(t, form))
 		if a.Code != "" {
-			t.Fatalf("%s: %s %s", form, a.Code, a.Message)
+			t.Fatalf("%s returned %s %s, want success within the quota", form, a.Code, a.Message)
 		}
 		_, rest, _ := strings.Cut(string(reply.Body), "<"+element+">")
 		f.names[name], _, _ = strings.Cut(rest, "<")

@@ -12,7 +12,7 @@ func (f *fixture) made(who *wire.Signer, form, element string) string {
 	f.t.Helper()
 	reply, a := f.ask(f.t, who, "Action="+f.fill(f.t, form))
 	if a.Code != "" {
-		f.t.Fatalf("%s: %s", form, reply.Body)
+		f.t.Fatalf("%s returned %s, want success", form, reply.Body)
 	}
 	_, rest, _ := strings.Cut(string(reply.Body), "<"+element+">")
 	text, _, _ := strings.Cut(rest, "<")

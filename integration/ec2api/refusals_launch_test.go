@@ -95,7 +95,7 @@ func (f *fixture) profiles(c *ec2.Client) {
 		r.Host, r.NoHash = f.s.Host, true
 		signer.SignV4(r, time.Now())
 		if reply, err := (wire.Target{Endpoint: f.s.Endpoint}).Send(r); err != nil || reply.Status != 200 {
-			t.Fatalf("%s: %v %v", form, reply, err)
+			t.Fatalf("%s returned %v, %v; want status 200", form, reply, err)
 		}
 	}
 	f.names["iipassoc"] = *ok[ec2.AssociateIamInstanceProfileOutput](t)(c.AssociateIamInstanceProfile(t.Context(), &ec2.AssociateIamInstanceProfileInput{

@@ -159,7 +159,7 @@ func (f *fixture) state(t *testing.T) string {
 		for _, form := range f.describeRequests {
 			reply, a := f.ask(t, who, form)
 			if a.Code != "" && who == f.owner {
-				t.Fatalf("%s: %s", form, reply.Body)
+				t.Fatalf("%s returned %s to the owner, want success", form, reply.Body)
 			}
 			_, body, _ := strings.Cut(string(reply.Body), "</requestId>")
 			if a.Code != "" {

@@ -29,10 +29,10 @@ func TestModelCoversTheSDK(t *testing.T) {
 		if errors.As(err, &refusal) {
 			switch refusal.ErrorCode() {
 			case "InvalidAction", "UnknownParameter", "InternalError", "MalformedQueryString":
-				t.Errorf("%s: %s: %s", name, refusal.ErrorCode(), refusal.ErrorMessage())
+				t.Errorf("%s returned %s: %s; want the server to know the action and all its parameters", name, refusal.ErrorCode(), refusal.ErrorMessage())
 			}
 		} else if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s returned %v, want success or an API error", name, err)
 		}
 	}
 	if actions < 750 {

@@ -41,7 +41,7 @@ func TestResponsesMatchRecordedShapes(t *testing.T) {
 			request, want := readShape(t, file)
 			reply, a := f.ask(t, f.owner, f.fill(t, request))
 			if a.Code != "" {
-				t.Fatalf("%s: %s", a.Code, a.Message)
+				t.Fatalf("the request returned %s: %s; want success", a.Code, a.Message)
 			}
 			got := shapeOf(t, reply.Body)
 			for path, line := range want {

@@ -25,7 +25,7 @@ func TestInstanceTypesFileChangesTheCatalog(t *testing.T) {
 		InstanceTypes: []types.InstanceType{"lab.tiny", "t3.micro"},
 	})).InstanceTypes
 	if len(got) != 2 || *got[0].MemoryInfo.SizeInMiB != 128 || *got[1].VCpuInfo.DefaultVCpus != 4 || *got[1].BurstablePerformanceSupported {
-		t.Errorf("%+v", got)
+		t.Errorf("DescribeInstanceTypes returned %+v, want a type with 128 MiB and a type with 4 vCPUs that is not burstable", got)
 	}
 	_, err := c.DescribeInstanceTypes(ctx, &ec2.DescribeInstanceTypesInput{InstanceTypes: []types.InstanceType{"t2.nano"}})
 	refused(t, err, "InvalidInstanceType")
@@ -33,7 +33,7 @@ func TestInstanceTypesFileChangesTheCatalog(t *testing.T) {
 		Filters: []types.Filter{filter("instance-type", "lab.*", "t2.nano")},
 	})).InstanceTypeOfferings
 	if len(offers) != 1 || offers[0].InstanceType != "lab.tiny" {
-		t.Errorf("%+v", offers)
+		t.Errorf("DescribeInstanceTypeOfferings returned %+v, want only lab.tiny", offers)
 	}
 }
 

@@ -73,10 +73,10 @@ func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 		switch {
 		case one:
 			if !strings.Contains(a.Code, "NotFound") && !strings.Contains(a.Code, "Malformed") {
-				t.Errorf("%s: %d %s %s", form, reply.Status, a.Code, a.Message)
+				t.Errorf("%s returned %d %s %s, want a NotFound or Malformed error", form, reply.Status, a.Code, a.Message)
 			}
 		case a.Code != never[action]:
-			t.Errorf("%s: %d %s %s", form, reply.Status, a.Code, a.Message)
+			t.Errorf("%s returned %d %s %s, want success or the error listed for this action", form, reply.Status, a.Code, a.Message)
 		}
 		if strings.Contains(text, "DryRun:") && !one {
 			f.refuses(t, f.owner, action, strings.TrimPrefix(form, "Action="+action+"&")+"&DryRun=true", 412, bad{code: "DryRunOperation"})
@@ -128,32 +128,32 @@ func TestSDKDecodesDefaultSettings(t *testing.T) {
 	s := start(t)
 	c, ctx := root(s), t.Context()
 	if out := ok[ec2.GetEbsEncryptionByDefaultOutput](t)(c.GetEbsEncryptionByDefault(ctx, &ec2.GetEbsEncryptionByDefaultInput{})); out.EbsEncryptionByDefault == nil || *out.EbsEncryptionByDefault {
-		t.Errorf("%+v", out)
+		t.Errorf("GetEbsEncryptionByDefault returned %+v, want false", out)
 	}
 	if out := ok[ec2.GetEbsDefaultKmsKeyIdOutput](t)(c.GetEbsDefaultKmsKeyId(ctx, &ec2.GetEbsDefaultKmsKeyIdInput{})); aws.ToString(out.KmsKeyId) != "alias/aws/ebs" {
-		t.Errorf("%+v", out)
+		t.Errorf("GetEbsDefaultKmsKeyId returned %+v, want alias/aws/ebs", out)
 	}
 	if out := ok[ec2.GetSnapshotBlockPublicAccessStateOutput](t)(c.GetSnapshotBlockPublicAccessState(ctx, &ec2.GetSnapshotBlockPublicAccessStateInput{})); out.State != types.SnapshotBlockPublicAccessStateUnblocked {
-		t.Errorf("%+v", out)
+		t.Errorf("GetSnapshotBlockPublicAccessState returned %+v, want unblocked", out)
 	}
 	if out := ok[ec2.GetImageBlockPublicAccessStateOutput](t)(c.GetImageBlockPublicAccessState(ctx, &ec2.GetImageBlockPublicAccessStateInput{})); aws.ToString(out.ImageBlockPublicAccessState) != "unblocked" {
-		t.Errorf("%+v", out)
+		t.Errorf("GetImageBlockPublicAccessState returned %+v, want unblocked", out)
 	}
 	if out := ok[ec2.GetInstanceMetadataDefaultsOutput](t)(c.GetInstanceMetadataDefaults(ctx, &ec2.GetInstanceMetadataDefaultsInput{})); out.AccountLevel == nil || out.AccountLevel.HttpTokens != "" {
-		t.Errorf("%+v", out)
+		t.Errorf("GetInstanceMetadataDefaults returned %+v, want account defaults without HttpTokens", out)
 	}
 	if out := ok[ec2.DescribeVpcBlockPublicAccessOptionsOutput](t)(c.DescribeVpcBlockPublicAccessOptions(ctx, &ec2.DescribeVpcBlockPublicAccessOptionsInput{})).VpcBlockPublicAccessOptions; out == nil ||
 		out.InternetGatewayBlockMode != types.InternetGatewayBlockModeOff || aws.ToString(out.AwsRegion) != s.Region || len(aws.ToString(out.AwsAccountId)) != 12 {
-		t.Errorf("%+v", out)
+		t.Errorf("DescribeVpcBlockPublicAccessOptions returned %+v, want the mode off, the region and the account", out)
 	}
 	if out := ok[ec2.DescribeSnapshotsOutput](t)(c.DescribeSnapshots(ctx, &ec2.DescribeSnapshotsInput{OwnerIds: []string{"self"}})); out.Snapshots == nil || len(out.Snapshots) != 0 {
-		t.Errorf("%+v", out)
+		t.Errorf("DescribeSnapshots returned %+v, want an empty list that is not nil", out)
 	}
 	if out := ok[ec2.DescribeNatGatewaysOutput](t)(c.DescribeNatGateways(ctx, &ec2.DescribeNatGatewaysInput{Filter: []types.Filter{filter("vpc-id", "vpc-1"), filter("state", "available")}})); out.NatGateways == nil || len(out.NatGateways) != 0 {
-		t.Errorf("%+v", out)
+		t.Errorf("DescribeNatGateways returned %+v, want an empty list that is not nil", out)
 	}
 	// A filter without values lets nothing through.
 	if out := ok[ec2.DescribeVpcsOutput](t)(c.DescribeVpcs(ctx, &ec2.DescribeVpcsInput{Filters: []types.Filter{{Name: aws.String("vpc-id")}}})); len(out.Vpcs) != 0 {
-		t.Errorf("%+v", out.Vpcs)
+		t.Errorf("DescribeVpcs with a filter without values returned %+v, want no VPCs", out.Vpcs)
 	}
 }

@@ -99,6 +99,6 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 	f.policy(t, allow("ec2:StopInstances", "*"))
 	if _, a := f.ask(t, f.nobody, "Action=DescribeVpcs"); a.Code != "UnauthorizedOperation" || strings.Contains(a.Message, "Encoded") ||
 		!strings.HasSuffix(a.Message, "is not authorized to perform: ec2:DescribeVpcs because no identity-based policy allows the ec2:DescribeVpcs action") {
-		t.Errorf("%s: %s", a.Code, a.Message)
+		t.Errorf("DescribeVpcs returned %s: %s; want UnauthorizedOperation without a resource or an encoded message", a.Code, a.Message)
 	}
 }

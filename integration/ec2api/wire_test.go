@@ -114,7 +114,7 @@ func TestQueryProtocolAcceptsRawRequests(t *testing.T) {
 	reply, a := c.do(v4(post("Action=DescribeRegions&Version=2013-02-01"), "us-east-1", "ec2"))
 	if a.XMLName.Space != "http://ec2.amazonaws.com/doc/2013-02-01/" || reply.Header.Get("X-Amzn-Requestid") != a.RequestID ||
 		reply.Header.Get("Content-Type") != "text/xml;charset=UTF-8" {
-		t.Errorf("%v %s", reply.Header, reply.Body)
+		t.Errorf("the response has the headers %v and the body %s; want the namespace of 2013-02-01, the same request id in both, and text/xml", reply.Header, reply.Body)
 	}
 
 	c.bad("unsigned", get(regions), 403, "MissingAuthenticationToken")
@@ -217,7 +217,7 @@ func TestGetCallerIdentity(t *testing.T) {
 	const form = "Action=GetCallerIdentity&Version=2011-06-15"
 	if status := ask(sign(form, "sts", c.signer("us-east-1", ""))); status != 200 || len(who.Account) != 12 ||
 		who.Arn != "arn:aws:iam::"+who.Account+":root" || who.UserID != who.Account || who.ID == "" || who.XMLName.Space != "https://sts.amazonaws.com/doc/2011-06-15/" {
-		t.Errorf("%d %+v", status, who)
+		t.Errorf("GetCallerIdentity returned %d %+v, want 200 and the root of the account", status, who)
 	}
 	for _, tc := range []struct {
 		name   string
@@ -231,7 +231,7 @@ func TestGetCallerIdentity(t *testing.T) {
 		{"IAM", sign("Action=CreateWidget&Version=2010-05-08", "iam", c.signer("us-east-1", "")), 400, "InvalidAction"},
 	} {
 		if status := ask(tc.r); status != tc.status || who.Code != tc.code || who.Type != "Sender" {
-			t.Errorf("%s: %d %+v", tc.name, status, who)
+			t.Errorf("%s: STS returned %d %+v, want the status and code of this case and the type Sender", tc.name, status, who)
 		}
 	}
 	r := post(form)

@@ -71,7 +71,7 @@ func (h *host) awaitEmpty(t testing.TB) {
 	t.Helper()
 	eventually(t, "left on "+h.name, func() error {
 		if s := h.region.status(t)[h.name]; len(s.Instances) > 0 || s.Volumes != 0 || s.UsedVCPUs != 0 || s.UsedMiB != 0 {
-			return fmt.Errorf("%+v", s)
+			return fmt.Errorf("the status of the host is %+v, want no instances, volumes, vCPUs or memory in use", s)
 		}
 		if left := h.run(t, "sh", "-c", `virsh -q -c qemu:///system list --all --name; virsh -q -c qemu:///system secret-list
 			pgrep --ns $$ --nslist uts -l qemu; ip netns list; ip route show proto 174 | grep -v auuhosts

@@ -214,7 +214,7 @@ func (g *guest) target(t testing.TB, from *host) (to *host) {
 				return nil
 			}
 		}
-		return fmt.Errorf("%+v", i)
+		return fmt.Errorf("the status of the instance is %+v, want it to name another host", i)
 	})
 	return to
 }

@@ -98,7 +98,7 @@ func importTiny(s *harness.Server) (string, error) {
 	return strings.TrimSpace(out), err
 }
 
-// eventually is testutil.EventuallySucceeds with the timeout of -hosts.patience.
+// eventually is testutil.EventuallySucceeds with the timeout of -hosts.timeout.
 func eventually(t testing.TB, what string, try func() error) {
 	t.Helper()
 	if err := testutil.Poll(*waitTimeout, try); err != nil {
@@ -252,7 +252,7 @@ func output(t testing.TB, cmd *exec.Cmd) string {
 	t.Helper()
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%v: %v: %s", cmd.Args, err, out)
+		t.Fatalf("the command %v failed: %v: %s", cmd.Args, err, out)
 	}
 	return strings.TrimSpace(string(out))
 }
@@ -376,7 +376,7 @@ func (r *region) settle(t testing.TB) {
 		for _, h := range r.hosts {
 			s, ok := status[h.name]
 			if ok && h.alive() && (s.State != "up" || s.Address != h.ip) {
-				return fmt.Errorf("%s: %+v", h.name, s)
+				return fmt.Errorf("the status of %s is %+v, want it up at its own address", h.name, s)
 			}
 			h.id = s.ID
 		}

@@ -97,7 +97,7 @@ func (v *volume) awaitMirrors(t testing.TB, n int) {
 			}
 		}
 		if len(all) != n || all[0] != all[n-1] || strings.Count(all[0], "\n") > 1 {
-			return fmt.Errorf("%q", all)
+			return fmt.Errorf("the checksums of the files, by host, are %q; want equal, merged files on the expected number of hosts", all)
 		}
 		return nil
 	})

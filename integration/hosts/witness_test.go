@@ -143,7 +143,7 @@ func (g *guest) mirrorHost(t testing.TB) (second *host) {
 				return nil
 			}
 		}
-		return fmt.Errorf("%+v", i)
+		return fmt.Errorf("the status of the instance is %+v, want it to name a mirror host", i)
 	})
 	return second
 }
