@@ -5,14 +5,15 @@ package ec2
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
-	"golang.org/x/sys/unix"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
@@ -37,6 +38,18 @@ func (c *cloud) awaitChecks(t *testing.T, id, want string) types.InstanceStatus 
 	return status
 }
 
+// limitFileSize sets the soft limit of a process on the size of files. It acts as the user of the process, because root
+// would need CAP_SYS_RESOURCE, which containers lack.
+func limitFileSize(t *testing.T, pid int, size string) {
+	t.Helper()
+	owner := testutil.MustGet(os.Stat(fmt.Sprint("/proc/", pid)))(t).Sys().(*syscall.Stat_t)
+	cmd := exec.Command("prlimit", fmt.Sprint("--pid=", pid), "--fsize="+size+":")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v: %s", cmd, err, out)
+	}
+}
+
 func TestStatusChecksFollowTheGuest(t *testing.T) {
 	c := guests(t)
 	blank := filepath.Join(t.TempDir(), "blank.raw")
@@ -55,12 +68,9 @@ func TestStatusChecksFollowTheGuest(t *testing.T) {
 	// A limit on the size of the emulator's files makes its writes fail, as a full disk does.
 	sh.do(t, "(while :; do date > /root/now; sync; sleep 1; done) </dev/null >/dev/null 2>&1 &")
 	emulator := testutil.MustGet(readPID("/run/libvirt/qemu/" + id + ".pid"))(t)
-	limitFiles := func(size uint64) {
-		testutil.Must(t, unix.Prlimit(emulator, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: size, Max: unix.RLIM_INFINITY}, nil))
-	}
-	limitFiles(0)
+	limitFileSize(t, emulator, "0")
 	c.awaitChecks(t, id, "ok impaired impaired")
-	limitFiles(unix.RLIM_INFINITY)
+	limitFileSize(t, emulator, "unlimited")
 	c.awaitChecks(t, id, "ok ok ok")
 
 	// The DHCP client would bring the card up again.
