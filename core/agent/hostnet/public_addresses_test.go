@@ -34,7 +34,7 @@ import (
 
 var (
 	addressSeed  = flag.Uint64("addresses.seed", 1, "seed of the calls that the test of released addresses draws")
-	addressSteps = flag.Int("addresses.steps", 400, "number of calls that the test of released addresses draws")
+	addressSteps = flag.Int("addresses.steps", 600, "number of calls that the test of released addresses draws")
 )
 
 // The pool has two ranges of two addresses, so that addresses change owners often. The first tenant's VPC covers the
@@ -60,6 +60,14 @@ func TestReleasedAddressNeverReachesFormerOwner(t *testing.T) {
 		}
 		w.checkOwners()
 	}
+	// Networks must be removed even if the last attempt to apply them has failed.
+	for _, tn := range w.tenants {
+		testutil.Must(t, w.launch(tn, ids.New(ids.Instance), false))
+	}
+	w.net.fault = "invalid interface"
+	if err := w.apply(t.Context(), w.flips); !errors.Is(err, netfw.ErrInvalid) {
+		w.fatalf("applying invalid interfaces returned %v, want %v", err, netfw.ErrInvalid)
+	}
 	for _, tn := range w.tenants {
 		for len(tn.instances) > 0 {
 			w.terminate(tn, 0)
@@ -68,8 +76,7 @@ func TestReleasedAddressNeverReachesFormerOwner(t *testing.T) {
 			testutil.Must(w, w.nets.ReleaseAddress(t.Context(), tn.account, e.Allocation))
 		}
 	}
-	w.net.fault = "invalid interface"
-	_ = w.apply(t.Context(), w.flips) // no network is left that the fault could hit
+	testutil.Must(t, w.apply(t.Context(), w.flips))
 	if names, err := link.Namespaces("au-"); err != nil || len(names) > 0 || len(w.kernel()) > 0 {
 		w.fatalf("after all instances were terminated: namespaces %v (%v), addresses %v; want none", names, err,
 			w.kernel())
@@ -118,8 +125,11 @@ func (f *faultyNetwork) Apply(ctx context.Context, n netfw.Network) error {
 	case "failure":
 		return errors.New("planted failure")
 	case "invalid interface":
-		first.Addresses = slices.Clone(first.Addresses)
-		first.Addresses[1].Public = n.CIDRs[0].Addr().Next()
+		for k := range n.Interfaces {
+			i := &n.Interfaces[k]
+			i.Addresses = slices.Clone(i.Addresses)
+			i.Addresses[1].Public = n.CIDRs[0].Addr().Next()
+		}
 	case "unknown group":
 		first.Groups = []string{"sg-0"}
 	case "invalid ACL":
@@ -199,8 +209,8 @@ func (w *addressWorld) restart(fault string) {
 }
 
 func (w *addressWorld) hostStep() {
-	faults := []string{"", "", "", "", "failure", "invalid interface", "unknown group", "invalid ACL",
-		"invalid network"}
+	faults := []string{"", "", "", "", "", "failure", "invalid interface", "invalid interface", "invalid interface",
+		"unknown group", "invalid ACL", "invalid network"}
 	fault, restart := faults[w.rand.IntN(len(faults))], w.rand.IntN(8) == 0
 	w.history = append(w.history, fmt.Sprintf("host applies: fault %q, restart %t", fault, restart))
 	if restart {
@@ -241,16 +251,7 @@ func (w *addressWorld) tenantStep(tn *tenant) {
 	switch {
 	case call == 0 && len(tn.instances) < 3:
 		instance = ids.New(ids.Instance)
-		what, err = "launches", w.transact(tn, func(tx *network.Tx) error {
-			_, err := tx.CreateInterface(network.InterfaceSpec{Subnet: tn.subnet, SecondaryN: 1,
-				AutoPublic: new(second == 0),
-				Attach:     &network.Attach{Instance: instance, DeleteOnTermination: true}})
-			return err
-		})
-		if err == nil {
-			tn.instances = append(tn.instances, instance)
-			w.setRunning(instance, true)
-		}
+		what, err = "launches", w.launch(tn, instance, second == 0)
 	case call == 1 && instance != "" && second == 0:
 		what = "terminates"
 		w.terminate(tn, i)
@@ -291,6 +292,19 @@ func (w *addressWorld) tenantStep(tn *tenant) {
 	if err != nil && errs.ReasonOf(err) == "" {
 		w.fatalf("the call failed with %v, want success or an error of the API", err)
 	}
+}
+
+func (w *addressWorld) launch(tn *tenant, instance string, public bool) error {
+	err := w.transact(tn, func(tx *network.Tx) error {
+		_, err := tx.CreateInterface(network.InterfaceSpec{Subnet: tn.subnet, SecondaryN: 1, AutoPublic: &public,
+			Attach: &network.Attach{Instance: instance, DeleteOnTermination: true}})
+		return err
+	})
+	if err == nil {
+		tn.instances = append(tn.instances, instance)
+		w.setRunning(instance, true)
+	}
+	return err
 }
 
 func (w *addressWorld) setRunning(instance string, on bool) {
