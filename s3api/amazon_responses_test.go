@@ -142,7 +142,7 @@ func TestResponsesMatchAmazon(t *testing.T) {
 		t.Errorf("copy without a key: %d %s", a.status, a.body)
 	}
 	if a := f.do("GET", "/bkt/secret", ""); a.body != "content" {
-		t.Errorf("after the copy: %d %s", a.status, a.body)
+		t.Errorf("after the copy: %d %s, want the content without a key", a.status, a.body)
 	}
 	if a := f.do("PUT", "/bkt/key", "", "x-amz-copy-source: /bkt/key"); a.code() != "InvalidRequest" {
 		t.Errorf("a copy that changes nothing: %d %s", a.status, a.body)
@@ -182,7 +182,7 @@ func TestUnannouncedFramingIsRefused(t *testing.T) {
 		}
 	}
 	if read < 30 {
-		t.Errorf("%d operations were asked", read)
+		t.Errorf("%d operations were checked, want at least 30", read)
 	}
 	if a := f.do("GET", "/bkt/key", ""); a.body != "content" {
 		t.Errorf("GetObject: got %d %s, want the unchanged content", a.status, a.body)

@@ -37,7 +37,7 @@ func TestAnnotationResponses(t *testing.T) {
 		}
 	}
 	if a := f.do("HEAD", "/bkt/k?annotation", ""); a.status != 405 {
-		t.Errorf("HEAD: %d", a.status)
+		t.Errorf("HEAD of annotations: got %d, want 405", a.status)
 	}
 	const sse = "x-amz-server-side-encryption-customer-"
 	owner := iam.Principal{AccountID: testAccount, Root: true}
@@ -77,7 +77,7 @@ func TestAnnotationResponses(t *testing.T) {
 func TestAnnotationConditions(t *testing.T) {
 	f := start(t)
 	ctx, b := context.Background(), aws.String(f.bucket("noted"))
-	other, account := f.stranger("other")
+	other, account := f.otherAccount("other")
 	etag := f.do("PUT", "/noted/k", "x").header.Get("ETag")
 	for _, name := range []string{"ml-output.a", "secret"} {
 		f.do("PUT", "/noted/k?annotation&annotationName="+name, name)
@@ -159,6 +159,6 @@ func TestAnnotationsAreReplicatedToRemoteServers(t *testing.T) {
 		t.Errorf("GET of the replicated annotation: got %d %s, want the payload carried", a.status, a.body)
 	}
 	if written.Load() {
-		t.Error("a server without annotations was sent one, which it takes for an object")
+		t.Error("an annotation was sent to a server that would store it as the object")
 	}
 }

@@ -61,7 +61,7 @@ func TestSmuggledRequestsAreNotServed(t *testing.T) {
 			testutil.Must(t, c.CloseWrite())
 			_, _ = io.Copy(io.Discard, c)
 			c.Close()
-			if f.nobody("HEAD", "/open/hidden") != 404 {
+			if f.anonymousStatus("HEAD", "/open/hidden") != 404 {
 				t.Errorf("%s, %q: the hidden request was served", version, name)
 				f.do("DELETE", "/open/hidden", "")
 			}
@@ -104,7 +104,7 @@ func TestPresignedURLsCannotBeWidened(t *testing.T) {
 		return a.status, a.body
 	}
 	if status, body := ask("GET", "/bkt/a/k", query); status != 200 || body != "open" {
-		t.Fatalf("the link itself: %d %s", status, body)
+		t.Fatalf("the unchanged presigned URL: got %d %s, want 200 with the object", status, body)
 	}
 	for _, more := range []string{"versionId=" + old, "%76ersionId=" + old, "versionI%64=" + old, "acl", "%61cl", "acl=", "tagging", "ta%67ging", "attributes", "uploadId=x", "partNumber=1",
 		"response-content-type=text/html", "response%2Dcontent-type=text/html", "annotation", "x-amz-security-token=x", "X-Amz-Expires=604800", "retention", "torrent"} {
@@ -282,7 +282,7 @@ func TestOtherAccountsAreDeniedEveryOperation(t *testing.T) {
 		t.Errorf("something changed:\n%s\nwas\n%s", after, before)
 	}
 	if tried < 90 {
-		t.Errorf("%d operations were tried", tried)
+		t.Errorf("%d operations were tried, want at least 90", tried)
 	}
 }
 
@@ -391,7 +391,7 @@ func TestConditionsUseOnlyEffectiveValues(t *testing.T) {
 	} {
 		deny(c.operator, c.key, c.value)
 		if a := post(c.header); a.code() != "AccessDenied" {
-			t.Errorf("%s by a header: %d %s", c.key, a.status, a.body)
+			t.Errorf("%s by a header: %d %s, want AccessDenied", c.key, a.status, a.body)
 		}
 		if name, value, _ := strings.Cut(c.header, ": "); name != c.field {
 			if a := post(none, [2]string{name, value}); a.code() != "AccessDenied" {
@@ -400,7 +400,7 @@ func TestConditionsUseOnlyEffectiveValues(t *testing.T) {
 		}
 		if c.field != "" {
 			if a := post(none, [2]string{c.field, c.content}); a.status != 204 {
-				t.Errorf("%s by its field: %d %s", c.key, a.status, a.body)
+				t.Errorf("%s by its field: %d %s, want 204", c.key, a.status, a.body)
 			}
 		}
 	}
@@ -423,7 +423,7 @@ func TestConditionsUseOnlyEffectiveValues(t *testing.T) {
 		}
 		body := "<Tagging><TagSet>" + tags + "</TagSet></Tagging>"
 		if a := f.do("PUT", "/bkt/plain?tagging", body, md5Header(body), "x-amz-tagging: team=red"); a.code() != want {
-			t.Errorf("tags %q: %d %s", tags, a.status, a.body)
+			t.Errorf("tags %q: %d %s, want code %q", tags, a.status, a.body, want)
 		}
 	}
 }

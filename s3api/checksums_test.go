@@ -32,7 +32,7 @@ func TestNewerChecksums(t *testing.T) {
 			f.do("PUT", "/bkt/k", data, header+": "+v.plain)
 			read("header", "/bkt/k", v.plain)
 			if a := f.do("PUT", "/bkt/bad", data+"0", header+": "+v.plain); a.code() != "BadDigest" {
-				t.Errorf("another body: %d %s", a.status, a.body)
+				t.Errorf("PutObject with the checksum of another body: got %d %s, want BadDigest", a.status, a.body)
 			}
 
 			framed := newRequest("PUT", "/bkt/trailer", fmt.Sprintf("9\r\n%s\r\n0\r\n%s:%s\r\n\r\n", data, header, v.plain),
@@ -49,31 +49,31 @@ func TestNewerChecksums(t *testing.T) {
 
 			f.do("PUT", "/bkt/other", data, "x-amz-checksum-crc32: "+crc32Of(data))
 			if a := f.do("PUT", "/bkt/copy", "", "x-amz-copy-source: /bkt/other", "x-amz-checksum-algorithm: "+name); element(a.body, "Checksum"+name) != v.plain {
-				t.Errorf("copy: %s", a.body)
+				t.Errorf("copy: %s, want checksum %s", a.body, v.plain)
 			}
 			read("copy", "/bkt/copy", v.plain)
 
 			if a := f.do("POST", "/bkt/parts?uploads", "", "x-amz-checksum-algorithm: "+name, "x-amz-checksum-type: FULL_OBJECT"); a.code() != "InvalidRequest" {
-				t.Errorf("of the whole: %d %s", a.status, a.body)
+				t.Errorf("CreateMultipartUpload with a full-object checksum: got %d %s, want InvalidRequest", a.status, a.body)
 			}
 			id := element(f.do("POST", "/bkt/parts?uploads", "", "x-amz-checksum-algorithm: "+name).body, "UploadId")
 			part := f.do("PUT", "/bkt/parts?partNumber=1&uploadId="+id, data, header+": "+v.plain)
 			if got := element(f.do("GET", "/bkt/parts?uploadId="+id, "").body, "Checksum"+name); got != v.plain {
-				t.Errorf("listed part: %s", got)
+				t.Errorf("checksum of the listed part = %s, want %s", got, v.plain)
 			}
 			read("part", "/bkt/parts?part&partNumber=1&uploadId="+id, v.plain)
 			list := fmt.Sprintf("<CompleteMultipartUpload><Part><PartNumber>1</PartNumber><ETag>%s</ETag><Checksum%s>%s</Checksum%s></Part></CompleteMultipartUpload>",
 				part.header.Get("ETag"), name, v.plain, name)
 			if a := f.do("POST", "/bkt/parts?uploadId="+id, list); element(a.body, "Checksum"+name) != v.composite+"-1" || element(a.body, "ChecksumType") != "COMPOSITE" {
-				t.Errorf("completed: %d %s", a.status, a.body)
+				t.Errorf("completed: %d %s, want the composite checksum %s-1", a.status, a.body, v.composite)
 			}
 			read("parts", "/bkt/parts", v.composite+"-1")
 			if a := f.do("GET", "/bkt/parts?attributes", "", "x-amz-object-attributes: Checksum,ObjectParts"); element(a.body, "Checksum"+name) != v.composite ||
 				!strings.Contains(a.body, "<Checksum"+name+">"+v.plain) {
-				t.Errorf("attributes: %s", a.body)
+				t.Errorf("attributes: %s, want checksum %s and part checksum %s", a.body, v.composite, v.plain)
 			}
 			if a := f.do("GET", "/bkt?list-type=2&prefix=parts", ""); element(a.body, "ChecksumAlgorithm") != name {
-				t.Errorf("listing: %s", a.body)
+				t.Errorf("listing: %s, want algorithm %s", a.body, name)
 			}
 			f.do("PUT", "/bkt/k?annotation&annotationName=n", data, header+": "+v.plain)
 			read("annotation", "/bkt/k?annotation&annotationName=n", v.plain)

@@ -9,8 +9,8 @@ const (
 	// oneRead is how many bytes a Go client reads from a connection at once. A response of that size is not affected by the
 	// problem below.
 	oneRead = 3 << 10
-	// leastAge is the minimum time between a request with a body and a larger response.
-	leastAge = 4 * time.Millisecond
+	// minResponseDelay is the minimum time between a request with a body and a larger response.
+	minResponseDelay = 4 * time.Millisecond
 )
 
 // delayResponse waits before a large response to a request with a body, or one of unknown size (-1). Such responses are
@@ -24,7 +24,7 @@ func (r *request) delayResponse(size int) {
 	if r.method == http.MethodGet || r.method == http.MethodHead || size >= 0 && size <= oneRead {
 		return
 	}
-	if wait := leastAge - time.Since(r.start); wait > 0 {
+	if wait := minResponseDelay - time.Since(r.start); wait > 0 {
 		time.Sleep(wait)
 	}
 }

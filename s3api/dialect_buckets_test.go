@@ -71,10 +71,10 @@ func TestDialectBuckets(t *testing.T) {
 			b := f.listed("again", types.ObjectOwnershipObjectWriter)
 			again := func(acl types.BucketCannedACL) string {
 				_, err := f.client().CreateBucket(ctx, &s3.CreateBucketInput{Bucket: b, ACL: acl, ObjectOwnership: "ObjectWriter"})
-				made := outcome(err)
+				created := outcome(err)
 				out, err := f.client().GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
 				testutil.Must(t, err)
-				return fmt.Sprintf("%s, %d grants", made, len(out.Grants))
+				return fmt.Sprintf("%s, %d grants", created, len(out.Grants))
 			}
 			return again("") + "; " + again("public-read") + "; " + again("private")
 		}, "200, 1 grants; 200, 2 grants; 200, 1 grants",
@@ -181,11 +181,11 @@ func TestDialectBuckets(t *testing.T) {
 		{"NoTenantNamed", func(t *testing.T, f *fixture) string {
 			f.bucket("plain")
 			testutil.Must(t, f.succeeds("PUT", "/plain/key"))
-			made := f.brief("PUT", "/%3Amade", "", "")
+			created := f.brief("PUT", "/%3Amade", "", "")
 			return strings.Join([]string{
 				f.brief("GET", "/%3Aplain", "", "Key"), f.brief("GET", "/%3Aplain/key", "", ""), brief(f.anonymous("GET", "/:plain/key", ""), ""),
 				f.brief("PUT", "/plain/copy", "", "", "x-amz-copy-source: :plain/key"), f.brief("GET", "/tenant%3Aplain", "", ""), f.brief("GET", "/%3A", "", ""),
-				made, f.brief("GET", "/made", "", "Name"),
+				created, f.brief("GET", "/made", "", "Name"),
 			}, "; ")
 		}, "400 InvalidBucketName; 400 InvalidBucketName; 400 InvalidBucketName; 404 NoSuchBucket; 400 InvalidBucketName; 400 InvalidBucketName; 400 InvalidBucketName; 404 NoSuchBucket",
 			"200 key; 200; 403 AccessDenied; 200; 404 NoSuchBucket; 400 InvalidBucketName; 200; 200 made"},

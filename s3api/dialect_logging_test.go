@@ -73,8 +73,8 @@ func logTo(c *s3.Client, source, target string, grants ...types.TargetGrant) str
 	return outcome(err)
 }
 
-// letLogs returns a statement that allows the principal to write to the prefix log/, for source buckets of an account.
-func letLogs(target, principal, account string) string {
+// allowLogsStatement returns a statement that allows the principal to write to the prefix log/, for source buckets of an account.
+func allowLogsStatement(target, principal, account string) string {
 	return `{"Effect":"Allow","Principal":` + principal + `,"Action":"s3:PutObject","Resource":"arn:aws:s3:::` + target +
 		`/log/","Condition":{"StringEquals":{"aws:SourceAccount":"` + account + `"}}}`
 }
@@ -104,7 +104,7 @@ func TestDialectLogging(t *testing.T) {
 					return err
 				},
 				"plain-logged": func(b *string) error {
-					f.putPolicy("plain-other", letLogs("plain-other", logService, f.owner()))
+					f.putPolicy("plain-other", allowLogsStatement("plain-other", logService, f.owner()))
 					if got := logTo(c, *b, "plain-other"); got != "200" {
 						return fmt.Errorf("logging of the target: %s", got)
 					}
@@ -116,7 +116,7 @@ func TestDialectLogging(t *testing.T) {
 			for _, name := range []string{"plain-itself", "plain-encrypted", "plain-paid", "plain-logged"} {
 				f.bucket(name)
 				testutil.Must(t, targets[name](&name))
-				f.putPolicy(name, letLogs(name, logService, f.owner()))
+				f.putPolicy(name, allowLogsStatement(name, logService, f.owner()))
 				from := source
 				if name == "plain-itself" {
 					from = name
@@ -132,7 +132,7 @@ func TestDialectLogging(t *testing.T) {
 			testutil.Must(t, err)
 			mine := f.bucket("of-mine")
 			try := func(principal, account string) string {
-				f.putPolicy(target, letLogs(target, principal, account))
+				f.putPolicy(target, allowLogsStatement(target, principal, account))
 				return logTo(f.client(), mine, target) + " and " + logTo(other.Client, source, target)
 			}
 			return strings.Join([]string{
@@ -145,14 +145,14 @@ func TestDialectLogging(t *testing.T) {
 		{"LoggingByOwner", func(t *testing.T, f *fixture) string {
 			source, target := f.bucket("by-owner"), f.bucket("by-owner-logs")
 			other := f.party("by-owner-other")
-			f.putPolicy(target, letLogs(target, logService, f.owner()))
+			f.putPolicy(target, allowLogsStatement(target, logService, f.owner()))
 			f.putPolicy(source, `{"Effect":"Allow","Principal":{"AWS":"`+other.account+`"},"Action":"s3:PutBucketLogging","Resource":"arn:aws:s3:::`+source+`"}`)
 			return logTo(other.Client, source, target) + "; " + logTo(f.client(), source, target)
 		}, "200; 200", "403 AccessDenied; 200"},
 		{"LoggingShowsDefaults", func(t *testing.T, f *fixture) string {
 			source := f.bucket("defaults")
 			target := *f.listed("defaults-logs", types.ObjectOwnershipObjectWriter)
-			f.putPolicy(target, letLogs(target, logService, f.owner()))
+			f.putPolicy(target, allowLogsStatement(target, logService, f.owner()))
 			put := logTo(f.client(), source, target, types.TargetGrant{Permission: "READ",
 				Grantee: &types.Grantee{Type: "CanonicalUser", ID: aws.String(f.owner())}})
 			out, err := f.client().GetBucketLogging(ctx, &s3.GetBucketLoggingInput{Bucket: &source})
@@ -171,7 +171,7 @@ func TestDialectLogsAreDelivered(t *testing.T) {
 		other := f.party("delivered-other")
 		_, err := other.CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: &source})
 		testutil.Must(t, err)
-		f.putPolicy(target, letLogs(target, logService, other.canonical))
+		f.putPolicy(target, allowLogsStatement(target, logService, other.canonical))
 		set := logTo(other.Client, source, target)
 		if set != "200" {
 			return set

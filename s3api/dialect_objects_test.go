@@ -28,7 +28,7 @@ func (f *fixture) begin(t *testing.T, target string, header ...string) *startedU
 	t.Helper()
 	a := f.do("POST", target+"?uploads", "", header...)
 	if a.status != 200 {
-		t.Fatalf("begin: %d %s", a.status, a.body)
+		t.Fatalf("CreateMultipartUpload: got %d %s, want 200", a.status, a.body)
 	}
 	return &startedUpload{f: f, target: target, id: element(a.body, "UploadId")}
 }
@@ -45,11 +45,11 @@ func (u *startedUpload) complete(header ...string) response {
 	return u.f.do("POST", u.target+"?uploadId="+u.id, "<CompleteMultipartUpload>"+strings.Join(u.listed, "")+"</CompleteMultipartUpload>", header...)
 }
 
-// made completes the upload, which must succeed.
-func (u *startedUpload) made(t *testing.T, header ...string) {
+// mustComplete completes the upload, which must succeed.
+func (u *startedUpload) mustComplete(t *testing.T, header ...string) {
 	t.Helper()
 	if a := u.complete(header...); a.status != 200 {
-		t.Fatalf("complete: %d %s", a.status, a.body)
+		t.Fatalf("CompleteMultipartUpload: got %d %s, want 200", a.status, a.body)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestDialectObjects(t *testing.T) {
 		{"AbsentPartInvalid", func(t *testing.T, f *fixture) string {
 			b := "/" + f.bucket("absent-part")
 			f.put(t, b+"/plain", "body")
-			f.begin(t, b+"/parts").part(t, 3, "body").made(t)
+			f.begin(t, b+"/parts").part(t, 3, "body").mustComplete(t)
 			f.put(t, b+"/sealed", "body", customer("k")...)
 			return f.do("GET", b+"/plain?partNumber=2", "").short() + "; " + f.do("GET", b+"/parts?partNumber=1", "").short() + "; " +
 				f.do("GET", b+"/parts?partNumber=3", "").short() + "; " + f.do("GET", b+"/sealed?partNumber=2", "").short() + "; " +
@@ -79,7 +79,7 @@ func TestDialectObjects(t *testing.T) {
 
 		{"PartsKeepChecksums", func(t *testing.T, f *fixture) string {
 			b := "/" + f.bucket("part-checksums")
-			f.begin(t, b+"/key", crc32Requested, "x-amz-checksum-type: FULL_OBJECT").part(t, 1, big).part(t, 2, "end").made(t)
+			f.begin(t, b+"/key", crc32Requested, "x-amz-checksum-type: FULL_OBJECT").part(t, 1, big).part(t, 2, "end").mustComplete(t)
 			a := f.do("GET", b+"/key?partNumber=2", "", "x-amz-checksum-mode: ENABLED")
 			return strings.TrimSpace(a.body + " " + a.header.Get("x-amz-checksum-crc32") + " " + a.header.Get("x-amz-checksum-type"))
 		}, "end", "end " + crc32Of("end") + " FULL_OBJECT"},
@@ -120,7 +120,7 @@ func TestDialectObjects(t *testing.T) {
 			b := "/" + f.bucket("counted-parts")
 			u := f.begin(t, b+"/key", crc32Requested, "x-amz-checksum-type: COMPOSITE").part(t, 1, "body")
 			u.listed = []string{strings.Replace(u.listed[0], "</Part>", "<ChecksumCRC32>"+crc32Of("body")+"</ChecksumCRC32></Part>", 1)}
-			u.made(t)
+			u.mustComplete(t)
 			shown := element(f.do("GET", b+"/key?attributes", "", "x-amz-object-attributes: Checksum").body, "ChecksumCRC32")
 			whole := f.do("HEAD", b+"/key", "", "x-amz-checksum-mode: ENABLED").header.Get("x-amz-checksum-crc32")
 			return strings.Replace(shown, strings.TrimSuffix(whole, "-1"), "sum", 1) // the dialects differ in the suffix
@@ -128,7 +128,7 @@ func TestDialectObjects(t *testing.T) {
 
 		{"AttributesListParts", func(t *testing.T, f *fixture) string {
 			b := "/" + f.bucket("listed-parts")
-			f.begin(t, b+"/key").part(t, 2, big).part(t, 5, "end").made(t)
+			f.begin(t, b+"/key").part(t, 2, big).part(t, 5, "end").mustComplete(t)
 			f.put(t, b+"/plain", "body")
 			page := func(key string, header ...string) string {
 				a := f.do("GET", b+key+"?attributes", "", append(header, "x-amz-object-attributes: ObjectParts")...)
@@ -259,6 +259,6 @@ func TestDialectConditionsAreAtomic(t *testing.T) {
 	// A completion and a put can both succeed, in this order. The ETag of a multipart upload differs from the one in the
 	// conditions of the puts.
 	if wrote != 1 && wrote != 2 {
-		t.Errorf("%d writers of %d wrote", wrote, writers)
+		t.Errorf("%d writers of %d wrote, want 1 or 2", wrote, writers)
 	}
 }

@@ -23,13 +23,13 @@ func TestInvalidRequestsGetS3Errors(t *testing.T) {
 	f.bucket("full")
 	for _, target := range []string{"/bkt/key", "/full/key"} {
 		if a := f.do("PUT", target, "0123456789"); a.status != 200 {
-			t.Fatalf("setup: %d %s", a.status, a.body)
+			t.Fatalf("setup: %d %s, want 200", a.status, a.body)
 		}
 	}
 	up := f.do("POST", "/bkt/multi?uploads", "")
 	upload := element(up.body, "UploadId")
 	if upload == "" {
-		t.Fatalf("setup: %d %s", up.status, up.body)
+		t.Fatalf("setup: %d %s, want an upload ID", up.status, up.body)
 	}
 	small := f.do("PUT", "/bkt/multi?partNumber=1&uploadId="+upload, "small")
 	f.do("PUT", "/bkt/multi?partNumber=2&uploadId="+upload, "small")
@@ -212,17 +212,17 @@ func TestInvalidRequestsGetS3Errors(t *testing.T) {
 				}
 			}
 			if a.header.Get("Content-Type") != "application/xml" || a.header.Get("Date") == "" || a.header.Get("Server") == "" || !strings.Contains(a.body, "<Message>") {
-				t.Errorf("headers %v, message %q", a.header, element(a.body, "Message"))
+				t.Errorf("headers %v, message %q, want an XML error with Date, Server and a Message", a.header, element(a.body, "Message"))
 			}
 			if ev := f.events.waitFor(t, a.header.Get("x-amz-request-id")); ev.Status != c.status || ev.Code != c.code {
-				t.Errorf("the observer was told %d %s", ev.Status, ev.Code)
+				t.Errorf("the observer received %d %s", ev.Status, ev.Code)
 			}
 		})
 	}
 	// The refused writes have stored nothing.
 	list := f.do("GET", "/bkt", "")
 	if n := strings.Count(list.body, "<Key>"); n != 1 || element(list.body, "Key") != "key" {
-		t.Errorf("the bucket holds: %s", list.body)
+		t.Errorf("the bucket holds: %s, want only the original key", list.body)
 	}
 	if a := f.do("GET", "/bkt/key", ""); a.body != "0123456789" {
 		t.Errorf("the object is now %q", a.body)

@@ -177,7 +177,7 @@ func start(t testing.TB, options ...option) *fixture {
 		check(t, dev.Close())
 		check(t, store.Close())
 		if strings.Contains(f.logs.String(), "panic") {
-			t.Errorf("log: %s", f.logs)
+			t.Errorf("the server logged a panic: %s", f.logs)
 		}
 	})
 	return f

@@ -15,7 +15,7 @@ type outcome struct {
 }
 
 // withKeepAlive runs an operation that may take longer than clients and proxies wait for the first byte. If the
-// operation ends within the keep-alive delay of [Limits], the response is the usual one. Otherwise status 200 is sent,
+// operation ends within Limits.KeepAliveAfter, the response is the usual one. Otherwise status 200 is sent,
 // and white space keeps the connection alive. The result or the error follows as a document, which is why SDKs check
 // the body of these operations for errors.
 //

@@ -16,7 +16,7 @@ func TestEventHoldsAreRefused(t *testing.T) {
 		t.Fatalf("CreateBucket with Object Lock: got %d %s, want 200", a.status, a.body)
 	}
 	if a := f.do("PUT", "/held/k", "x", "x-amz-object-lock-event-hold: OFF"); a.status != 200 {
-		t.Errorf("no hold: %d %s", a.status, a.body)
+		t.Errorf("PutObject with event hold OFF: got %d %s, want 200", a.status, a.body)
 	}
 	ways := []struct{ method, target, header string }{
 		{"PUT", "/held/new", ""}, {"PUT", "/held/new", "x-amz-copy-source: /held/k"}, {"POST", "/held/new?uploads", ""},
@@ -34,7 +34,7 @@ func TestEventHoldsAreRefused(t *testing.T) {
 			a := f.do(way.method, way.target, "", headers...)
 			name, _, _ := strings.Cut(strings.ToLower(header), ":")
 			if a.status != 501 || a.code() != "NotImplemented" || element(a.body, "Header") != name {
-				t.Errorf("%s of %s with %s: %d %s", way.method, way.target, header, a.status, a.body)
+				t.Errorf("%s of %s with %s: %d %s, want 501 NotImplemented naming the header", way.method, way.target, header, a.status, a.body)
 			}
 		}
 	}
@@ -52,13 +52,13 @@ func TestEventHoldsAreRefused(t *testing.T) {
 		policyV2(time.Now().Add(time.Hour), `{"bucket": "held"}, ["eq", "$key", "new"], ["eq", "$x-amz-object-lock-event-hold", "ON"]`)...)}
 	body, contentType := posted.encode(t)
 	if a := f.anonymous("POST", "/held", body, contentType); a.status != 501 || a.code() != "NotImplemented" {
-		t.Errorf("form: %d %s", a.status, a.body)
+		t.Errorf("POST form with an event hold: got %d %s, want 501 NotImplemented", a.status, a.body)
 	}
 	if a := f.do("GET", "/held?object-lock", ""); strings.Contains(a.body, "Rule") {
 		t.Errorf("a default was kept: %s", a.body)
 	}
 	if a := f.do("HEAD", "/held/new", ""); a.status != 404 {
-		t.Errorf("an object was made: %d", a.status)
+		t.Errorf("an object was created: %d", a.status)
 	}
 }
 

@@ -72,7 +72,7 @@ func TestParseQuery(t *testing.T) {
 		}
 	}
 	if !q.has("acl") || q.get("a") != "1" || q.has("x") {
-		t.Error("look-up")
+		t.Error("looking up query parameters returned wrong results")
 	}
 }
 
@@ -171,18 +171,18 @@ func TestOperationTable(t *testing.T) {
 	places := map[place]string{}
 	for _, op := range operations() {
 		if seen[op.name] {
-			t.Errorf("%s comes twice", op.name)
+			t.Errorf("operation %s is in the table twice", op.name)
 		}
 		seen[op.name] = true
 		p := place{routeKey{op.level, op.method}, op.sub, op.header, op.query}
 		if other, ok := places[p]; ok {
-			t.Errorf("%s and %s are at one place", op.name, other)
+			t.Errorf("%s and %s have the same route", op.name, other)
 		}
 		places[p] = op.name
 	}
 	for _, name := range []string{"PutObject", "GetObject", "ListObjectsV2", "CompleteMultipartUpload", "PostObject"} {
 		if !seen[name] {
-			t.Errorf("%s is missing", name)
+			t.Errorf("operation %s is missing from the table", name)
 		}
 	}
 }
@@ -193,7 +193,7 @@ func TestRequestIDs(t *testing.T) {
 	for range 10_000 {
 		id := s.next()
 		if len(id) != 16 || strings.Trim(id, "0123456789ABCDEF") != "" || seen[id] {
-			t.Fatalf("id %q", id)
+			t.Fatalf("request ID = %q, want 16 upper-case hex digits that were not used before", id)
 		}
 		seen[id] = true
 	}
@@ -205,11 +205,11 @@ func FuzzQuery(f *testing.F) {
 	f.Fuzz(func(t *testing.T, raw string) {
 		q, ok := parseQuery(raw)
 		if ok && len(q) > strings.Count(raw, "&")+1 || len(q) > maxParams {
-			t.Errorf("%d parameters of %q", len(q), raw)
+			t.Errorf("parsed %d parameters from %q, want no more than it has or than maxParams", len(q), raw)
 		}
 		for _, p := range q {
 			if len(p.Name)+len(p.Value) > len(raw) {
-				t.Errorf("%q grew", raw)
+				t.Errorf("a parameter parsed from %q is longer than the query", raw)
 			}
 		}
 	})
@@ -222,14 +222,14 @@ func FuzzTarget(f *testing.F) {
 	f.Fuzz(func(t *testing.T, host, uri string) {
 		path, raw := splitURI(uri)
 		if len(path)+len(raw) > len(uri)+1 {
-			t.Errorf("%q grew to %q %q", uri, path, raw)
+			t.Errorf("splitURI(%q) = %q, %q, want no more bytes than the input", uri, path, raw)
 		}
 		got, err := parseTarget(host, path, domains)
 		if err == nil && (!utf8.ValidString(got.key) || strings.Contains(got.key, "\x00") || got.bucket == "" && got.key != "") {
 			t.Errorf("parseTarget(%q, %q) = %+v, want a UTF-8 key without NUL, and no key without a bucket", host, uri, got)
 		}
 		if got.hostBucket != "" && !strings.HasPrefix(strings.ToLower(host), got.hostBucket+".s3.example.org") {
-			t.Errorf("%q: bucket %q", host, got.hostBucket)
+			t.Errorf("host %q gave bucket %q, want a prefix of the host", host, got.hostBucket)
 		}
 	})
 }
@@ -283,11 +283,11 @@ func FuzzGrants(f *testing.F) {
 			return
 		}
 		if len(grants) == 0 || len(grants) > object.MaxGrants {
-			t.Fatalf("%d grants", len(grants))
+			t.Fatalf("parsed %d grants, want 1 to MaxGrants", len(grants))
 		}
 		for _, g := range grants {
 			if g.Permission != object.PermRead || (g.Group == object.NoGroup) == (g.CanonicalID == "") {
-				t.Fatalf("grant %+v", g)
+				t.Fatalf("grant %+v, want READ for either a group or a canonical ID", g)
 			}
 		}
 	})

@@ -119,21 +119,21 @@ func TestPostObject(t *testing.T) {
 		}
 		g := f.do("GET", "/forms/user/my%20photo.jpg", "")
 		if g.body != m.file || g.header.Get("Content-Type") != "image/jpeg" || g.header.Get("x-amz-meta-tag") != "=?UTF-8?B?w7w=?=" {
-			t.Errorf("%s: stored %d bytes, %v", name, len(g.body), g.header)
+			t.Errorf("%s: stored %d bytes, %v, want the file with its content type and metadata", name, len(g.body), g.header)
 		}
 		f.do("DELETE", "/forms/user%2Fmy%20photo.jpg", "")
 	}
 	a := send(v4.with("success_action_status", "201"))
 	if a.status != 201 || element(a.body, "Key") != "user/my photo.jpg" || element(a.body, "Bucket") != "forms" || element(a.body, "ETag") == "" {
-		t.Errorf("201: %d %s", a.status, a.body)
+		t.Errorf("form that asks for 201: got %d %s, want 201 with key, bucket and ETag", a.status, a.body)
 	}
 	a = send(v4.with("success_action_redirect", "http://example.org/done?a=b"))
 	if a.status != 303 || !strings.HasPrefix(a.header.Get("Location"), "http://example.org/done?a=b&bucket=forms&key=user%2Fmy+photo.jpg&etag=%22") {
-		t.Errorf("redirect: %d %v", a.status, a.header)
+		t.Errorf("redirect: %d %v, want 303 to the form's URL with bucket, key and ETag", a.status, a.header)
 	}
 	a = send(v4.with("tagging", "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"))
 	if g := f.do("GET", "/forms/user%2Fmy%20photo.jpg?tagging", ""); a.status != 204 || element(g.body, "Key") != "a" {
-		t.Errorf("tagging: %d %s %s", a.status, a.body, g.body)
+		t.Errorf("tagging: %d %s %s, want 204 and the stored tag a", a.status, a.body, g.body)
 	}
 	f.do("DELETE", "/forms/user%2Fmy%20photo.jpg", "")
 
@@ -175,7 +175,7 @@ func TestPostObject(t *testing.T) {
 	}
 	truncated, contentType := v4.encode(t)
 	if a := f.anonymous("POST", "/forms", truncated[:len(truncated)-30], contentType); a.code() != "MalformedPOSTRequest" {
-		t.Errorf("truncated: %d %s", a.status, a.body)
+		t.Errorf("truncated form: got %d %s, want MalformedPOSTRequest", a.status, a.body)
 	}
 	if a := f.do("GET", "/forms", ""); strings.Contains(a.body, "<Key>") {
 		t.Errorf("a refused form was stored: %s", a.body)
@@ -198,7 +198,7 @@ func TestPostObjectEndingAtBufferBoundary(t *testing.T) {
 		m.file = strings.Repeat("x", size)
 		body, contentType := m.encode(t)
 		if a := f.anonymous("POST", "/whole", body, contentType); a.status != 204 {
-			t.Errorf("%d bytes: %d %s", size, a.status, a.body)
+			t.Errorf("form with a file of %d bytes: got %d %s, want 204", size, a.status, a.body)
 		}
 	}
 	// The policy needs no condition for a checksum, because it gives no additional rights.
@@ -206,7 +206,7 @@ func TestPostObjectEndingAtBufferBoundary(t *testing.T) {
 	for sum, want := range map[string]int{"nonsense": 400, "jNwWhA==": 400, "jNwWgw==": 204} {
 		body, contentType := m.with("x-amz-checksum-crc32", sum).encode(t)
 		if a := f.anonymous("POST", "/whole", body, contentType); a.status != want {
-			t.Errorf("checksum %s: %d %s", sum, a.status, a.body)
+			t.Errorf("checksum %s: %d %s, want %d", sum, a.status, a.body, want)
 		}
 	}
 }
@@ -248,15 +248,15 @@ func TestPostObjectFieldsAreAuthorizedLikeHeaders(t *testing.T) {
 		body, contentType := m.encode(t)
 		a := f.anonymous("POST", "/named-forms", body, contentType)
 		if a.status != want || want == 201 && !strings.Contains(a.body, "<PostResponse><Location>") {
-			t.Errorf("key %s: %d %s", name, a.status, a.body)
+			t.Errorf("key %s: %d %s, want %d", name, a.status, a.body, want)
 		}
 	}
 	tagged := form{file: "x", fields: [][2]string{{"key", "t"}, {"acl", "public-read"}, {"tagging", "<Tagging><TagSet><Tag><Key>a</Key><Value>b</Value></Tag></TagSet></Tagging>"}}}
 	body, contentType := tagged.encode(t)
 	if a := f.anonymous("POST", "/named-forms", body, contentType); a.status != 204 {
-		t.Errorf("tags by nobody: %d %s", a.status, a.body)
+		t.Errorf("anonymous form with tags: got %d %s, want 204", a.status, a.body)
 	}
-	if got := f.nobody("GET", "/shared-forms/k"); got != 200 {
+	if got := f.anonymousStatus("GET", "/shared-forms/k"); got != 200 {
 		t.Errorf("what was made public: %d", got)
 	}
 }

@@ -40,14 +40,14 @@ func TestCopyOntoItself(t *testing.T) {
 	}
 	h := f.do("HEAD", "/plain/key", "").header // of the last copy, which changed the redirect
 	if h.Get("x-amz-website-redirect-location") != "/there" || h.Get("x-amz-meta-a") != "1" {
-		t.Errorf("copied: %v", h)
+		t.Errorf("headers of the copy = %v, want the new redirect and the old metadata", h)
 	}
 
 	// The response to a copy contains the version ID of a new null version, but not that of a null version that is the
 	// source.
 	replace := []string{"x-amz-metadata-directive: REPLACE"}
 	if h := itself("plain", replace...).header; h.Get("x-amz-version-id") != "" {
-		t.Errorf("without versions: %v", h)
+		t.Errorf("copy without versioning: got headers %v, want no version ID", h)
 	}
 	versions := func(status string) {
 		f.put(t, "/plain?versioning", "<VersioningConfiguration><Status>"+status+"</Status></VersioningConfiguration>")
@@ -55,19 +55,19 @@ func TestCopyOntoItself(t *testing.T) {
 	versions("Suspended")
 	for range 2 {
 		if h := itself("plain", replace...).header; h.Get("x-amz-version-id") != "null" || h.Get("x-amz-copy-source-version-id") != "" {
-			t.Errorf("suspended: %v", h)
+			t.Errorf("copy with suspended versioning: got headers %v, want version null and no source version", h)
 		}
 	}
 	if h := f.do("PUT", "/plain/key", "body").header; h.Get("x-amz-version-id") != "" {
-		t.Errorf("PutObject, suspended: %v", h)
+		t.Errorf("PutObject, suspended: %v, want no version ID", h)
 	}
 	versions("Enabled")
 	first := itself("plain", replace...).header
 	if first.Get("x-amz-version-id") == "" || first.Get("x-amz-copy-source-version-id") != "" {
-		t.Errorf("enabled again: %v", first)
+		t.Errorf("copy after versioning was enabled again: got headers %v, want a version ID and no source version", first)
 	}
 	if h := itself("plain", replace...).header; h.Get("x-amz-copy-source-version-id") != first.Get("x-amz-version-id") {
-		t.Errorf("of a version: %v", h)
+		t.Errorf("copy of a version: got headers %v, want the version ID of the source", h)
 	}
 }
 
@@ -76,7 +76,7 @@ func (f *fixture) put(t *testing.T, target, body string, header ...string) respo
 	t.Helper()
 	a := f.do("PUT", target, body, header...)
 	if a.status/100 != 2 {
-		t.Fatalf("PUT %s: %d %s", target, a.status, a.body)
+		t.Fatalf("PUT %s: %d %s, want success", target, a.status, a.body)
 	}
 	return a
 }
@@ -100,20 +100,20 @@ func TestConditionalCompletionConflictsAfterDelete(t *testing.T) {
 		f.put(t, target, "body")
 		over := begin(target)
 		if a := over(); a.status != 412 || element(a.body, "Condition") != "If-None-Match" {
-			t.Errorf("%s is there: %d %s", target, a.status, a.body)
+			t.Errorf("completion while %s exists: got %d %s, want 412 naming If-None-Match", target, a.status, a.body)
 		}
 		f.do("DELETE", target, "")
 		for range 2 { // the second attempt fails too
 			if a := over(); a.status != 409 || a.code() != "ConditionalRequestConflict" || element(a.body, "Condition") != "If-None-Match" || element(a.body, "Key") != "key" {
-				t.Errorf("%s was deleted meanwhile: %d %s", target, a.status, a.body)
+				t.Errorf("%s was deleted meanwhile: %d %s, want 409 ConditionalRequestConflict", target, a.status, a.body)
 			}
 		}
 		if a := begin(target)(); a.status != 200 {
-			t.Errorf("%s, begun again: %d %s", target, a.status, a.body)
+			t.Errorf("%s, begun again: %d %s, want 200", target, a.status, a.body)
 		}
 	}
 	if a := begin("/unversioned/other")(); a.status != 200 {
-		t.Errorf("never there: %d %s", a.status, a.body)
+		t.Errorf("completion for a key that never existed: got %d %s, want 200", a.status, a.body)
 	}
 }
 
@@ -276,18 +276,18 @@ func TestUploadWithCustomerKey(t *testing.T) {
 		var a response
 		if requested {
 			if a = complete(); a.code() != "InvalidRequest" {
-				t.Errorf("without the key: %d %s", a.status, a.body)
+				t.Errorf("without the key: %d %s, want InvalidRequest", a.status, a.body)
 			}
 			a = complete(customer...)
 		} else {
 			a = complete()
 		}
 		if a.status != 200 || (element(a.body, "ChecksumCRC64NVME") != "") != requested {
-			t.Errorf("asked %v: %d %s", requested, a.status, a.body)
+			t.Errorf("completion (checksum requested: %v): got %d %s, want 200, with a checksum only if requested", requested, a.status, a.body)
 		}
 		h := f.do("GET", "/bkt/key", "", append([]string{"x-amz-checksum-mode: ENABLED"}, customer...)...)
 		if h.body != "part" || (h.header.Get("x-amz-checksum-crc64nvme") != "") != requested {
-			t.Errorf("asked %v: %q %v", requested, h.body, h.header)
+			t.Errorf("read (checksum requested: %v): got %q %v, want the body, with a checksum only if requested", requested, h.body, h.header)
 		}
 	}
 }

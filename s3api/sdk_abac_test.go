@@ -74,14 +74,14 @@ func TestBucketTagsControlAccess(t *testing.T) {
 				a := f.try(&row, bucket, uploads[bucket], key.ID, key.Secret.Reveal())
 				denied := a.code() == "AccessDenied" || row.Method == http.MethodHead && a.status == 403
 				if denied != (bucket != "blue") {
-					t.Errorf("%s of %s by %s: %d %s", row.Name, bucket, condition, a.status, a.body)
+					t.Errorf("%s of %s by %s: %d %s, want a denial for every bucket but blue", row.Name, bucket, condition, a.status, a.body)
 				}
 				tried++
 			}
 		}
 	}
 	if tried < 700 {
-		t.Errorf("%d operations were tried", tried)
+		t.Errorf("%d operations were tried, want at least 700", tried)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestTagsOfBucketsInPolicies(t *testing.T) {
 			read = ""
 		}
 		if a.code() != put {
-			t.Errorf("a form to %s: %d %s", *b, a.status, a.body)
+			t.Errorf("a form to %s: %d %s, want code %q", *b, a.status, a.body, put)
 		}
 		wantCode(t, "root's put to "+*b, party{Client: c}.put(b, "k", ""), put)
 		wantCode(t, "another account's get from "+*b, bob.get(b, "k"), read)

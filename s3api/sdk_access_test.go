@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// stranger returns a client of another account, and the ID of the account.
-func (f *fixture) stranger(name string) (*s3.Client, string) {
+// otherAccount returns a client of another account, and the ID of the account.
+func (f *fixture) otherAccount(name string) (*s3.Client, string) {
 	f.t.Helper()
 	u, key, err := f.iam.CreateUser(context.Background(), name, iam.CreateUserOptions{})
 	testutil.Must(f.t, err)
@@ -45,7 +45,7 @@ func wantCode(t *testing.T, what string, err error, code string) {
 func TestBucketPolicyDocument(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("policies"))
-	other, _ := f.stranger("other")
+	other, _ := f.otherAccount("other")
 	_, err := c.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
 	wantCode(t, "get of none", err, "NoSuchBucketPolicy")
 	_, err = c.GetBucketPolicyStatus(ctx, &s3.GetBucketPolicyStatusInput{Bucket: b})
@@ -74,12 +74,12 @@ func TestBucketPolicyDocument(t *testing.T) {
 	got, err := c.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b})
 	testutil.Must(t, err)
 	if *got.Policy != good {
-		t.Errorf("policy %s", *got.Policy)
+		t.Errorf("GetBucketPolicy = %s, want %s", *got.Policy, good)
 	}
 	status, err := c.GetBucketPolicyStatus(ctx, &s3.GetBucketPolicyStatusInput{Bucket: b})
 	testutil.Must(t, err)
 	if !*status.PolicyStatus.IsPublic {
-		t.Error("a policy for everybody is not public")
+		t.Error("a policy that allows everyone is not reported as public")
 	}
 	for what, call := range map[string]func() error{
 		"get": func() error { _, err := other.GetBucketPolicy(ctx, &s3.GetBucketPolicyInput{Bucket: b}); return err },
@@ -101,7 +101,7 @@ func TestBucketPolicyDocument(t *testing.T) {
 func TestBucketPolicyControlsAccess(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("decides"))
-	other, account := f.stranger("other")
+	other, account := f.otherAccount("other")
 	put := func(c *s3.Client, key string) error {
 		_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: &key, Body: strings.NewReader("x"), Tagging: aws.String("team=" + key)})
 		return err
@@ -122,7 +122,7 @@ func TestBucketPolicyControlsAccess(t *testing.T) {
 
 	wantCode(t, "stranger without policy", get(other, "red"), "AccessDenied")
 	if a := f.anonymous("GET", "/decides/red", ""); a.status != 403 || a.code() != "AccessDenied" {
-		t.Errorf("anonymous without policy: %d %s", a.status, a.code())
+		t.Errorf("anonymous without policy: %d %s, want 403 AccessDenied", a.status, a.code())
 	}
 
 	// One account can read objects. Conditions on their tags and keys restrict this.
@@ -137,22 +137,22 @@ func TestBucketPolicyControlsAccess(t *testing.T) {
 	wantCode(t, "list of another prefix", list(other, "x"), "AccessDenied")
 	wantCode(t, "put", put(other, "red"), "AccessDenied")
 	if a := f.anonymous("GET", "/decides/red", ""); a.status != 403 {
-		t.Errorf("anonymous: %d", a.status)
+		t.Errorf("anonymous read: got %d, want 403", a.status)
 	}
 
 	// Everybody can read and list, so the response for a missing object is 404, and conditions are evaluated.
 	f.putPolicy(*b, `{"Effect":"Allow","Principal":"*","Action":["s3:GetObject","s3:ListBucket"],"Resource":["arn:aws:s3:::decides","arn:aws:s3:::decides/*"]}`)
 	if a := f.anonymous("GET", "/decides/red", ""); a.status != 200 || a.body != "x" {
-		t.Errorf("anonymous read: %d %q", a.status, a.body)
+		t.Errorf("anonymous read: %d %q, want 200 with the object", a.status, a.body)
 	}
 	if a := f.anonymous("GET", "/decides/green", ""); a.status != 404 || a.code() != "NoSuchKey" {
-		t.Errorf("anonymous read of nothing: %d %s", a.status, a.code())
+		t.Errorf("anonymous read of a missing key: %d %s", a.status, a.code())
 	}
 	if a := f.anonymous("PUT", "/decides/new", "y"); a.status != 403 {
-		t.Errorf("anonymous write: %d", a.status)
+		t.Errorf("anonymous write: %d, want 403", a.status)
 	}
 	if a := f.anonymous("GET", "/no-such-bucket-here/green", ""); a.status != 404 || a.code() != "NoSuchBucket" {
-		t.Errorf("anonymous read in no bucket: %d %s", a.status, a.code())
+		t.Errorf("anonymous read in a missing bucket: %d %s", a.status, a.code())
 	}
 
 	// An explicit deny also applies to the owner, who can still change the policy.
@@ -192,7 +192,7 @@ func TestBucketPolicyControlsAccess(t *testing.T) {
 func TestPublicAccessBlock(t *testing.T) {
 	f := start(t)
 	ctx, c, b := context.Background(), f.client(), aws.String(f.bucket("blocked"))
-	other, account := f.stranger("other")
+	other, account := f.otherAccount("other")
 	_, err := c.GetPublicAccessBlock(ctx, &s3.GetPublicAccessBlockInput{Bucket: b})
 	wantCode(t, "get of none", err, "NoSuchPublicAccessBlockConfiguration")
 	block := func(p types.PublicAccessBlockConfiguration) {
@@ -223,7 +223,7 @@ func TestPublicAccessBlock(t *testing.T) {
 	got, err := c.GetPublicAccessBlock(ctx, &s3.GetPublicAccessBlockInput{Bucket: b})
 	testutil.Must(t, err)
 	if p := got.PublicAccessBlockConfiguration; !*p.RestrictPublicBuckets || *p.BlockPublicPolicy || *p.IgnorePublicAcls || *p.BlockPublicAcls {
-		t.Errorf("public access block %+v", p)
+		t.Errorf("public access block %+v, want only RestrictPublicBuckets", p)
 	}
 	wantCode(t, "an account that is named", get(), "")
 	testutil.Must(t, set(public))
@@ -264,7 +264,7 @@ func TestCORS(t *testing.T) {
 	got, err := c.GetBucketCors(ctx, &s3.GetBucketCorsInput{Bucket: b})
 	testutil.Must(t, err)
 	if r := got.CORSRules; len(r) != 2 || *r[0].ID != "one" || r[0].AllowedOrigins[0] != "http://*.example.com" || *r[0].MaxAgeSeconds != 60 || r[1].MaxAgeSeconds != nil {
-		t.Errorf("rules %+v", r)
+		t.Errorf("CORS rules = %+v, want the 2 rules that were put", r)
 	}
 	for name, tc := range map[string]struct {
 		method, origin, ask, headers string
@@ -301,14 +301,14 @@ func TestCORS(t *testing.T) {
 			t.Errorf("%s: got headers %v, want credentials, max age and exposed headers exactly for a named origin", name, a.header)
 		}
 		if (tc.allow != "") != strings.Contains(a.header.Get("Vary"), "Origin") {
-			t.Errorf("%s: Vary %q", name, a.header.Get("Vary"))
+			t.Errorf("%s: Vary %q, want Origin exactly if the origin is allowed", name, a.header.Get("Vary"))
 		}
 	}
 	for _, target := range []string{"/no-such-bucket-here/key", "/no-such-bucket-here"} {
 		for method, header := range map[string][]string{"GET": {"Origin: http://a", "Access-Control-Request-Method: GET"}, "OPTIONS": {"Origin: http://a"}} {
 			a := f.anonymous("OPTIONS", target, "", header...)
 			if a.status != 403 || a.code() != "AccessForbidden" || !strings.Contains(a.body, "<Message>CORSResponse: Bucket not found</Message><Method>"+method+"</Method><ResourceType>BUCKET</ResourceType>") {
-				t.Errorf("preflight of %s: %d %s", target, a.status, a.body)
+				t.Errorf("preflight of %s: %d %s, want 403 AccessForbidden for a missing bucket", target, a.status, a.body)
 			}
 		}
 	}
@@ -318,10 +318,10 @@ func TestCORS(t *testing.T) {
 	for _, target := range []string{"/cors/key?uploadId=1&partNumber=1", "/cors/key?uploads", "/cors/key?tagging&versionId=null", "/cors?uploads", "/cors?acl", "/cors?lifecycle&acl"} {
 		a := f.anonymous("OPTIONS", target, "", "Origin: http://a.example.com", "Access-Control-Request-Method: PUT")
 		if a.status != 200 || a.header.Get("Access-Control-Allow-Origin") != "http://a.example.com" {
-			t.Errorf("preflight of %s: %d %v %s", target, a.status, a.header, a.body)
+			t.Errorf("preflight of %s: %d %v %s, want 200 with the allowed origin", target, a.status, a.header, a.body)
 		}
 	}
-	other, _ := f.stranger("other")
+	other, _ := f.otherAccount("other")
 	_, err = other.DeleteBucketCors(ctx, &s3.DeleteBucketCorsInput{Bucket: b})
 	wantCode(t, "delete by a stranger", err, "AccessDenied")
 	_, err = c.DeleteBucketCors(ctx, &s3.DeleteBucketCorsInput{Bucket: b})
@@ -329,7 +329,7 @@ func TestCORS(t *testing.T) {
 	for method, header := range map[string][]string{"GET": {"Origin: http://a", "Access-Control-Request-Method: GET"}, "OPTIONS": {"Origin: http://a"}} {
 		a := f.anonymous("OPTIONS", "/cors/key", "", header...)
 		if a.status != 403 || !strings.Contains(a.body, "CORS is not enabled for this bucket.</Message><Method>"+method+"</Method><ResourceType>BUCKET</ResourceType>") {
-			t.Errorf("preflight without rules: %d %s", a.status, a.body)
+			t.Errorf("preflight without rules: %d %s, want 403 saying that CORS is not enabled", a.status, a.body)
 		}
 	}
 }
@@ -346,7 +346,7 @@ func TestMissingKeyIsRevealedOnlyWithListPermission(t *testing.T) {
 		"/absent/open/there": 403, "/absent/open/not-there": 404, "/absent/closed": 403, "/absent/readable/not-there": 403,
 	} {
 		for _, method := range []string{"GET", "HEAD"} {
-			if got := f.nobody(method, target); got != want {
+			if got := f.anonymousStatus(method, target); got != want {
 				t.Errorf("%s %s: %d, want %d", method, target, got, want)
 			}
 		}
@@ -356,7 +356,7 @@ func TestMissingKeyIsRevealedOnlyWithListPermission(t *testing.T) {
 	testutil.Must(t, err)
 	testutil.Must(t, party{Client: f.client()}.put(b, "there", ""))
 	for target, want := range map[string]int{"/absent-lists/there": 403, "/absent-lists/not-there": 404} {
-		if got := f.nobody("GET", target); got != want {
+		if got := f.anonymousStatus("GET", target); got != want {
 			t.Errorf("GET %s: %d, want %d", target, got, want)
 		}
 	}

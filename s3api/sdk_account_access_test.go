@@ -40,22 +40,24 @@ func TestAccountPublicAccessBlock(t *testing.T) {
 	f.putPolicy("by-policy", public)
 	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: byList, ACL: s3types.BucketCannedACLPublicRead})
 	testutil.Must(t, err)
-	seen := func() string { return fmt.Sprint(f.nobody("GET", "/by-policy/key"), f.nobody("GET", "/by-list")) }
+	seen := func() string {
+		return fmt.Sprint(f.anonymousStatus("GET", "/by-policy/key"), f.anonymousStatus("GET", "/by-list"))
+	}
 	if got := seen(); got != "200 200" {
-		t.Errorf("before: %s", got)
+		t.Errorf("anonymous reads before the block: got %s, want 200 200", got)
 	}
 	testutil.Must(t, put(types.PublicAccessBlockConfiguration{IgnorePublicAcls: aws.Bool(true)}))
 	if got := seen(); got != "200 403" {
-		t.Errorf("lists ignored: %s", got)
+		t.Errorf("anonymous reads with public ACLs ignored: got %s, want 200 403", got)
 	}
 	testutil.Must(t, put(types.PublicAccessBlockConfiguration{RestrictPublicBuckets: aws.Bool(true), BlockPublicAcls: aws.Bool(true), BlockPublicPolicy: aws.Bool(true)}))
 	if got := seen(); got != "403 200" {
-		t.Errorf("buckets restricted: %s", got)
+		t.Errorf("anonymous reads with public buckets restricted: got %s, want 403 200", got)
 	}
 	got, err := ctl.GetPublicAccessBlock(ctx, &s3control.GetPublicAccessBlockInput{AccountId: account})
 	testutil.Must(t, err)
 	if p := got.PublicAccessBlockConfiguration; !*p.RestrictPublicBuckets || !*p.BlockPublicAcls || !*p.BlockPublicPolicy || *p.IgnorePublicAcls {
-		t.Errorf("block = %+v", p)
+		t.Errorf("block = %+v, want every setting but IgnorePublicAcls", p)
 	}
 	_, err = c.GetPublicAccessBlock(ctx, &s3.GetPublicAccessBlockInput{Bucket: aws.String("by-policy")})
 	wantCode(t, "the bucket's own", err, "NoSuchPublicAccessBlockConfiguration")
@@ -80,7 +82,7 @@ func TestAccountPublicAccessBlock(t *testing.T) {
 		testutil.Must(t, err)
 	}
 	if got := seen(); got != "200 200" {
-		t.Errorf("afterwards: %s", got)
+		t.Errorf("anonymous reads at the end: got %s, want 200 200", got)
 	}
 	wantCode(t, "a new public bucket, afterwards", create(), "")
 
@@ -108,7 +110,7 @@ func TestAccountPublicAccessBlock(t *testing.T) {
 	// The settings of a bucket must not be empty either.
 	a := f.do("PUT", "/by-policy?publicAccessBlock", "<PublicAccessBlockConfiguration/>")
 	if a.status != 400 || a.code() != "InvalidRequest" || !strings.Contains(string(a.body), "Must specify at least one configuration.") {
-		t.Errorf("an empty block: %d %s", a.status, a.body)
+		t.Errorf("an empty block: %d %s, want 400 InvalidRequest", a.status, a.body)
 	}
 }
 

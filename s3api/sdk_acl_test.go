@@ -50,7 +50,9 @@ func (p party) get(b *string, key string) error {
 	return err
 }
 
-func (f *fixture) nobody(method, target string) int { return f.anonymous(method, target, "").status }
+func (f *fixture) anonymousStatus(method, target string) int {
+	return f.anonymous(method, target, "").status
+}
 
 // grants returns the grants of an ACL in one line.
 func grants(list []types.Grant) string {
@@ -88,7 +90,7 @@ func TestCannedACLs(t *testing.T) {
 			acl, err := c.GetObjectAcl(ctx, &s3.GetObjectAclInput{Bucket: b, Key: key})
 			testutil.Must(t, err)
 			if got := grants(acl.Grants); got != want || *acl.Owner.ID != me {
-				t.Errorf("object %s: %s", canned, got)
+				t.Errorf("grants of an object with ACL %s = %s, want %s and the writer as owner", canned, got, want)
 			}
 		}
 		_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: types.BucketCannedACL(canned)})
@@ -96,7 +98,7 @@ func TestCannedACLs(t *testing.T) {
 		acl, err := c.GetBucketAcl(ctx, &s3.GetBucketAclInput{Bucket: b})
 		testutil.Must(t, err)
 		if got := grants(acl.Grants); got != want {
-			t.Errorf("bucket %s: %s", canned, got)
+			t.Errorf("grants of a bucket with ACL %s = %s, want %s", canned, got, want)
 		}
 	}
 	_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: "private"})
@@ -104,21 +106,21 @@ func TestCannedACLs(t *testing.T) {
 	for key, want := range map[string][2]int{ // status for anonymous requests and for another account
 		"private": {403, 403}, "public-read": {200, 200}, "authenticated-read": {403, 200}, "aws-exec-read": {403, 403},
 	} {
-		if got := f.nobody("GET", "/canned/o/"+key); got != want[0] {
-			t.Errorf("%s by nobody: %d", key, got)
+		if got := f.anonymousStatus("GET", "/canned/o/"+key); got != want[0] {
+			t.Errorf("anonymous read of %s: got %d, want %d", key, got, want[0])
 		}
 		if err := other.get(b, "o/"+key); (err == nil) != (want[1] == 200) {
-			t.Errorf("%s by another account: %v", key, err)
+			t.Errorf("%s by another account: %v, want the result of status %d", key, err, want[1])
 		}
 	}
 	for acl, want := range map[types.BucketCannedACL][2]int{"private": {403, 403}, "public-read": {200, 403}, "public-read-write": {200, 200}} {
 		_, err := c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, ACL: acl})
 		testutil.Must(t, err)
-		if got := f.nobody("GET", "/canned"); got != want[0] {
-			t.Errorf("list of %s: %d", acl, got)
+		if got := f.anonymousStatus("GET", "/canned"); got != want[0] {
+			t.Errorf("anonymous listing with ACL %s: got %d, want %d", acl, got, want[0])
 		}
-		if got := f.nobody("PUT", "/canned/new"); got != want[1] {
-			t.Errorf("write to %s: %d", acl, got)
+		if got := f.anonymousStatus("PUT", "/canned/new"); got != want[1] {
+			t.Errorf("anonymous write with ACL %s: got %d, want %d", acl, got, want[1])
 		}
 	}
 	// Objects that were written anonymously do not belong to the owner of the bucket.
@@ -168,15 +170,15 @@ func TestACLGrants(t *testing.T) {
 	wantCode(t, "list set by who may no longer", err, "AccessDenied")
 	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), VersionId: first.VersionId, ACL: "public-read"})
 	testutil.Must(t, err)
-	if got := f.nobody("GET", "/grants/k?versionId="+*first.VersionId); got != 200 {
-		t.Errorf("public version: %d", got)
+	if got := f.anonymousStatus("GET", "/grants/k?versionId="+*first.VersionId); got != 200 {
+		t.Errorf("anonymous read of the public version: %d, want 200", got)
 	}
-	if got := f.nobody("GET", "/grants/k"); got != 403 {
-		t.Errorf("private version: %d", got)
+	if got := f.anonymousStatus("GET", "/grants/k"); got != 403 {
+		t.Errorf("anonymous read of the private version: %d, want 403", got)
 	}
 
-	stranger := &types.AccessControlPolicy{Owner: &types.Owner{ID: &bob.canonical}, Grants: policy.Grants}
-	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), AccessControlPolicy: stranger})
+	otherAccount := &types.AccessControlPolicy{Owner: &types.Owner{ID: &bob.canonical}, Grants: policy.Grants}
+	_, err = c.PutObjectAcl(ctx, &s3.PutObjectAclInput{Bucket: b, Key: aws.String("k"), AccessControlPolicy: otherAccount})
 	wantCode(t, "list with another owner", err, "AccessDenied")
 	_, err = c.PutBucketAcl(ctx, &s3.PutBucketAclInput{Bucket: b, GrantRead: aws.String(`id="` + strings.Repeat("0", 64) + `"`)})
 	wantCode(t, "grant to no account", err, "InvalidArgument")
@@ -240,7 +242,7 @@ func TestObjectOwnership(t *testing.T) {
 	testutil.Must(t, mine.put(b, "mine", ""))
 	for key, want := range map[string]string{"hers": alice.canonical, "given": me, "mine": me} {
 		if got := owner(b, key); got != want {
-			t.Errorf("preferred: %s is %s's", key, got)
+			t.Errorf("with BucketOwnerPreferred, the owner of %s is %s, want %s", key, got, want)
 		}
 	}
 	wantCode(t, "the bucket owner reads what is not its own", mine.get(b, "hers"), "AccessDenied")
@@ -260,10 +262,10 @@ func TestObjectOwnership(t *testing.T) {
 	// A policy can only allow access to objects of the bucket owner, but it can deny access to all.
 	f.putPolicy("owned", `{"Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::owned/*"},
 		{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::owned/shared"}`)
-	if got := f.nobody("GET", "/owned/mine"); got != 200 {
+	if got := f.anonymousStatus("GET", "/owned/mine"); got != 200 {
 		t.Errorf("policy on what is the bucket owner's: %d", got)
 	}
-	if got := f.nobody("GET", "/owned/hers"); got != 403 {
+	if got := f.anonymousStatus("GET", "/owned/hers"); got != 403 {
 		t.Errorf("policy on what is not the bucket owner's: %d", got)
 	}
 	wantCode(t, "denied by the bucket to the owner of the object", alice.get(b, "shared"), "AccessDenied")
@@ -316,14 +318,14 @@ func TestACLOfCopiesAndUploads(t *testing.T) {
 		MultipartUpload: &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(1), ETag: part.ETag}}}})
 	testutil.Must(t, err)
 	for key, want := range map[string]int{"src": 200, "copy": 403, "public-copy": 200, "parts": 200} {
-		if got := f.nobody("GET", "/made/"+key); got != want {
+		if got := f.anonymousStatus("GET", "/made/"+key); got != want {
 			t.Errorf("%s: %d, want %d", key, got, want)
 		}
 	}
 	// Overwriting an object or copying it to itself also replaces the ACL.
 	testutil.Must(t, party{Client: c}.put(b, "src", ""))
-	if got := f.nobody("GET", "/made/src"); got != 403 {
-		t.Errorf("overwritten: %d", got)
+	if got := f.anonymousStatus("GET", "/made/src"); got != 403 {
+		t.Errorf("anonymous read of the overwritten object: got %d, want 403", got)
 	}
 }
 
@@ -350,11 +352,11 @@ func TestPublicAccessBlockOfACLs(t *testing.T) {
 	wantCode(t, "public list of an object", err, "AccessDenied")
 	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: b, Key: aws.String("copy"), CopySource: aws.String("blocked/new"), ACL: "public-read"})
 	wantCode(t, "public copy", err, "AccessDenied")
-	if got := f.nobody("GET", "/blocked/public"); got != 200 {
+	if got := f.anonymousStatus("GET", "/blocked/public"); got != 200 {
 		t.Errorf("what was public before: %d", got)
 	}
 	block(types.PublicAccessBlockConfiguration{IgnorePublicAcls: aws.Bool(true)})
-	if got := f.nobody("GET", "/blocked/public"); got != 403 {
+	if got := f.anonymousStatus("GET", "/blocked/public"); got != 403 {
 		t.Errorf("public list that is ignored: %d", got)
 	}
 	wantCode(t, "list for the signed that is ignored", alice.get(b, "signed"), "AccessDenied")

@@ -124,7 +124,7 @@ func TestSDKPaymentAndAcceleration(t *testing.T) {
 	if a := f.do("GET", "/pay/k", ""); a.status != 200 || a.header.Get("x-amz-request-charged") != "" {
 		t.Errorf("GetObject by the owner: got %d %v, want 200 without x-amz-request-charged", a.status, a.header)
 	}
-	other, _ := f.stranger("payer")
+	other, _ := f.otherAccount("payer")
 	if _, err := other.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("k")}); errorCode(err) != "Forbidden" {
 		t.Errorf("HeadObject by another account without RequestPayer: got %v, want Forbidden", err)
 	}

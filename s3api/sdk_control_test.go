@@ -69,16 +69,16 @@ func TestBucketTaggingThroughS3Control(t *testing.T) {
 			return err
 		}
 		if got := list(); !slices.Equal(got, []string{"made=with"}) {
-			t.Errorf("tags = %v", got)
+			t.Errorf("tags = %v, want the tag from CreateBucket", got)
 		}
-		testutil.Must(t, tag("a=1", "b=zwei wörter", "made=anew"))
+		testutil.Must(t, tag("a=1", "b=zwei wörter", "made=again"))
 		testutil.Must(t, tag("a=2"))
-		if got := list(); !slices.Equal(got, []string{"a=2", "b=zwei wörter", "made=anew"}) {
-			t.Errorf("tags = %v", got)
+		if got := list(); !slices.Equal(got, []string{"a=2", "b=zwei wörter", "made=again"}) {
+			t.Errorf("tags = %v, want the 3 merged tags", got)
 		}
 		got, err := f.client().GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("bkt.with-dots")})
 		if err != nil || len(got.TagSet) != 3 {
-			t.Errorf("GetBucketTagging = %+v, %v", got, err)
+			t.Errorf("GetBucketTagging = %+v, %v, want 3 tags", got, err)
 		}
 		var many []string
 		for i := range 48 {
@@ -92,7 +92,7 @@ func TestBucketTaggingThroughS3Control(t *testing.T) {
 		_, err = c.UntagResource(ctx, &s3control.UntagResourceInput{AccountId: account, ResourceArn: arn, TagKeys: []string{"a", "b", "none", "made"}})
 		testutil.Must(t, err)
 		if got := list(); len(got) != 0 {
-			t.Errorf("tags = %v", got)
+			t.Errorf("tags = %v, want none", got)
 		}
 		testutil.Must(t, tag("made=with"))
 		for name, want := range map[string]string{"arn:aws:s3:::none-such": "NoSuchBucket", "arn:aws:s3:us-east-1:1:x": "InvalidRequest", "arn:aws:s3:::bkt/key": "InvalidRequest"} {

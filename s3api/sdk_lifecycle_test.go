@@ -60,11 +60,11 @@ func TestSDKLifecycle(t *testing.T) {
 	}
 
 	// Responses for an object contain its expiration.
-	made, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("old/x"), Body: strings.NewReader("x")})
+	created, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: b, Key: aws.String("old/x"), Body: strings.NewReader("x")})
 	testutil.Must(t, err)
 	want := fmt.Sprintf(`expiry-date="%s", rule-id="old%%20form"`, time.Now().UTC().AddDate(0, 0, 8).Truncate(24*time.Hour).Format("Mon, 02 Jan 2006 15:04:05 GMT"))
-	if aws.ToString(made.Expiration) != want {
-		t.Errorf("%s, want %s", aws.ToString(made.Expiration), want)
+	if aws.ToString(created.Expiration) != want {
+		t.Errorf("%s, want %s", aws.ToString(created.Expiration), want)
 	}
 	if h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String("old/x")}); err != nil || aws.ToString(h.Expiration) != want {
 		t.Errorf("HeadObject = %+v %v, want expiration %s", h, err, want)
@@ -148,7 +148,7 @@ func TestStorageClassesAndRestore(t *testing.T) {
 		h, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: b, Key: aws.String(string(class))})
 		testutil.Must(t, err)
 		if shown := h.StorageClass; shown != class && (class != "STANDARD" || shown != "") {
-			t.Errorf("%s: head shows %s", class, shown)
+			t.Errorf("HeadObject of class %s shows class %s", class, shown)
 		}
 		got, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: b, Key: aws.String(string(class))})
 		if err == nil {
@@ -162,7 +162,7 @@ func TestStorageClassesAndRestore(t *testing.T) {
 	testutil.Must(t, err)
 	for _, o := range l.Contents {
 		if string(o.StorageClass) != *o.Key {
-			t.Errorf("%s: listed as %s", *o.Key, o.StorageClass)
+			t.Errorf("object of class %s is listed with class %s", *o.Key, o.StorageClass)
 		}
 	}
 	if a := f.do("PUT", "/cold/k", "x", "x-amz-storage-class: OUTPOSTS"); a.status != 400 || a.code() != "InvalidStorageClass" || element(a.body, "StorageClassRequested") != "OUTPOSTS" {

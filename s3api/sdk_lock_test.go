@@ -70,7 +70,7 @@ func TestSDKObjectLock(t *testing.T) {
 		t.Errorf("GetObjectLegalHold = %+v %v, want ON", h, err)
 	}
 	if _, err := c.GetObjectLegalHold(ctx, &s3.GetObjectLegalHoldInput{Bucket: &b, Key: aws.String("copy")}); errorCode(err) != "NoSuchObjectLockConfiguration" {
-		t.Errorf("no hold: %v", err)
+		t.Errorf("GetObjectLegalHold without a hold: got %v, want NoSuchObjectLockConfiguration", err)
 	}
 
 	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("k"), VersionId: put.VersionId, BypassGovernanceRetention: aws.Bool(true)})
@@ -87,7 +87,7 @@ func TestSDKObjectLock(t *testing.T) {
 	}
 	if res, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: list, BypassGovernanceRetention: aws.Bool(true)}); err != nil ||
 		len(res.Errors) != 1 || len(res.Deleted) != 1 || aws.ToString(res.Deleted[0].Key) != "copy" {
-		t.Errorf("with bypass: %+v %v", res, err)
+		t.Errorf("DeleteObjects with bypass = %+v, %v, want the copy deleted and 1 error", res, err)
 	}
 	longer := until.Add(time.Hour)
 	_, err = c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: aws.String("k"),
@@ -96,7 +96,7 @@ func TestSDKObjectLock(t *testing.T) {
 	_, err = c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: aws.String("k"), BypassGovernanceRetention: aws.Bool(true),
 		Retention: &types.ObjectLockRetention{Mode: types.ObjectLockRetentionModeCompliance, RetainUntilDate: &until}})
 	if errorCode(err) != "AccessDenied" {
-		t.Errorf("shorter: %v", err)
+		t.Errorf("shortening the retention: got %v, want AccessDenied", err)
 	}
 	_, err = c.PutObjectLegalHold(ctx, &s3.PutObjectLegalHoldInput{Bucket: &b, Key: aws.String("k"), LegalHold: &types.ObjectLockLegalHold{Status: types.ObjectLockLegalHoldStatusOff}})
 	testutil.Must(t, err)

@@ -38,7 +38,7 @@ func (f *fixture) logsOf(bucket, prefix string, minimum int) (keys, lines []stri
 			return keys, lines
 		}
 		if time.Now().After(deadline) {
-			f.t.Fatalf("%d records under %s: %q", len(lines), prefix, lines)
+			f.t.Fatalf("timed out with %d records under %s: %q, want at least %d", len(lines), prefix, lines, minimum)
 		}
 	}
 }
@@ -77,14 +77,14 @@ func TestSDKBucketLogging(t *testing.T) {
 	keys, lines := f.logsOf("dst", "log/", 5)
 	for _, k := range keys {
 		if !regexp.MustCompile(`^log/\d{4}-\d\d-\d\d-\d\d-\d\d-\d\d-[0-9A-F]{16}$`).MatchString(k) {
-			t.Errorf("key %s", k)
+			t.Errorf("log object key = %s, want the prefix, a time and 16 hex digits", k)
 		}
 	}
 	var got []string
 	for _, line := range lines {
 		m := logLine.FindStringSubmatch(line)
 		if m == nil {
-			t.Errorf("record %q", line)
+			t.Errorf("log record %q does not have the expected format", line)
 			continue
 		}
 		got = append(got, strings.Join(m[2:8], " "))
@@ -92,7 +92,7 @@ func TestSDKBucketLogging(t *testing.T) {
 		case m[2] == "REST.PUT.OBJECT" && (m[9] != "5" && m[8] != "5" || m[10] != "http://from.example/" && m[9] != "http://from.example/"):
 			t.Errorf("log record of the put = %q, want size 5 and the referrer", m)
 		case strings.Contains(line, "secret"), strings.Contains(line, `"quoted"`):
-			t.Errorf("record %q", line)
+			t.Errorf("log record %q contains a secret or unescaped quotes", line)
 		}
 	}
 	wantLogs := []string{
@@ -104,7 +104,7 @@ func TestSDKBucketLogging(t *testing.T) {
 	}
 	for _, w := range wantLogs { // lines can be in any order if they are in several objects
 		if !slices.ContainsFunc(got, func(g string) bool { return strings.HasPrefix(g, w) }) {
-			t.Errorf("%q lacks %q", got, w)
+			t.Errorf("log records %q lack %q", got, w)
 		}
 	}
 
@@ -126,7 +126,7 @@ func TestBucketLoggingErrors(t *testing.T) {
 	if a := f.do("PUT", "/far", "<CreateBucketConfiguration><LocationConstraint>eu-west-1</LocationConstraint></CreateBucketConfiguration>"); a.status != 200 {
 		t.Logf("no bucket of another region: %d %s", a.status, a.body)
 	}
-	other, _ := f.stranger("logger")
+	other, _ := f.otherAccount("logger")
 	_, err := other.CreateBucket(context.Background(), &s3.CreateBucketInput{Bucket: aws.String("theirs")})
 	testutil.Must(t, err)
 	status := func(s string) string {
@@ -221,6 +221,6 @@ func TestBucketLoggingOfCopies(t *testing.T) {
 		}
 	}
 	if len(lines) != 6 {
-		t.Errorf("%d records: %q", len(lines), lines)
+		t.Errorf("got %d records: %q, want 6", len(lines), lines)
 	}
 }

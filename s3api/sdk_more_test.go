@@ -30,12 +30,12 @@ func TestSDKBuckets(t *testing.T) {
 	tags, err := c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("frankfurt")})
 	testutil.Must(t, err)
 	if len(tags.TagSet) != 1 || *tags.TagSet[0].Key != "team" {
-		t.Errorf("tags: %+v", tags.TagSet)
+		t.Errorf("tags: %+v, want only team", tags.TagSet)
 	}
 	loc, err := c.GetBucketLocation(ctx, &s3.GetBucketLocationInput{Bucket: aws.String("frankfurt")})
 	testutil.Must(t, err)
 	if loc.LocationConstraint != "eu-central-1" {
-		t.Errorf("location %q", loc.LocationConstraint)
+		t.Errorf("location %q, want eu-central-1", loc.LocationConstraint)
 	}
 	loc, err = c.GetBucketLocation(ctx, &s3.GetBucketLocationInput{Bucket: aws.String("bucket-1")})
 	testutil.Must(t, err)
@@ -45,10 +45,10 @@ func TestSDKBuckets(t *testing.T) {
 	head, err := c.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: aws.String("frankfurt")})
 	testutil.Must(t, err)
 	if aws.ToString(head.BucketRegion) != "eu-central-1" {
-		t.Errorf("region %q", aws.ToString(head.BucketRegion))
+		t.Errorf("region %q, want eu-central-1", aws.ToString(head.BucketRegion))
 	}
 	if _, err = c.HeadBucket(ctx, &s3.HeadBucketInput{Bucket: aws.String("nobody")}); errorCode(err) != "NotFound" {
-		t.Errorf("head of no bucket: %v", err)
+		t.Errorf("HeadBucket of a missing bucket: %v", err)
 	}
 
 	var names []string
@@ -59,26 +59,26 @@ func TestSDKBuckets(t *testing.T) {
 		for _, b := range page.Buckets {
 			names = append(names, *b.Name)
 			if b.CreationDate == nil || aws.ToString(b.BucketRegion) != "us-east-1" {
-				t.Errorf("bucket: %+v", b)
+				t.Errorf("listed bucket: %+v, want a creation date and region us-east-1", b)
 			}
 		}
 	}
 	if len(names) != 5 {
-		t.Errorf("buckets: %v", names)
+		t.Errorf("listed buckets: %v, want 5", names)
 	}
 	page, err := c.ListBuckets(ctx, &s3.ListBucketsInput{BucketRegion: aws.String("eu-central-1")})
 	testutil.Must(t, err)
 	if len(page.Buckets) != 1 || page.Owner == nil {
-		t.Errorf("by region: %+v", page)
+		t.Errorf("ListBuckets by region: %+v, want 1 bucket and the owner", page)
 	}
 	if a := f.do("GET", "/?bucket-region=eu%20central", ""); a.status != 400 || a.code() != "InvalidArgument" ||
 		!strings.Contains(a.body, "<Message>Argument value eu central is not a valid AWS Region</Message><ArgumentName>bucket-region</ArgumentName>") {
-		t.Errorf("by what is no region: %d %s", a.status, a.body)
+		t.Errorf("ListBuckets by an invalid region: %d %s", a.status, a.body)
 	}
 	_, err = c.DeleteBucketTagging(ctx, &s3.DeleteBucketTaggingInput{Bucket: aws.String("frankfurt")})
 	testutil.Must(t, err)
 	if _, err = c.GetBucketTagging(ctx, &s3.GetBucketTaggingInput{Bucket: aws.String("frankfurt")}); errorCode(err) != "NoSuchTagSet" {
-		t.Errorf("tags after delete: %v", err)
+		t.Errorf("tags after delete: %v, want NoSuchTagSet", err)
 	}
 	_, err = c.DeleteBucket(ctx, &s3.DeleteBucketInput{Bucket: aws.String("frankfurt")})
 	testutil.Must(t, err)
@@ -96,7 +96,7 @@ func TestSDKMultipart(t *testing.T) {
 				Metadata: map[string]string{"a": "b"}, Tagging: aws.String("k=v%20w")})
 			testutil.Must(t, err)
 			if up.ChecksumAlgorithm != types.ChecksumAlgorithmCrc32c || up.ChecksumType != typ {
-				t.Errorf("created with %v %v", up.ChecksumAlgorithm, up.ChecksumType)
+				t.Errorf("upload created with %v %v, want CRC32C and %v", up.ChecksumAlgorithm, up.ChecksumType, typ)
 			}
 			var whole []byte
 			var done []types.CompletedPart
@@ -118,42 +118,42 @@ func TestSDKMultipart(t *testing.T) {
 			testutil.Must(t, err)
 			if len(parts.Parts) != 1 || !aws.ToBool(parts.IsTruncated) || aws.ToString(parts.NextPartNumberMarker) != "1" ||
 				aws.ToInt64(parts.Parts[0].Size) != 5<<20 || parts.ChecksumAlgorithm != types.ChecksumAlgorithmCrc32c {
-				t.Errorf("ListParts: %+v", parts)
+				t.Errorf("ListParts: %+v, want only the first part, of 5 MiB with CRC32C, truncated", parts)
 			}
 			ups, err := c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &bucket, Prefix: aws.String("big/")})
 			testutil.Must(t, err)
 			if len(ups.Uploads) != 1 || *ups.Uploads[0].UploadId != *up.UploadId {
-				t.Errorf("ListMultipartUploads: %+v", ups.Uploads)
+				t.Errorf("ListMultipartUploads: %+v, want only the created upload", ups.Uploads)
 			}
 			res, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId,
 				MultipartUpload: &types.CompletedMultipartUpload{Parts: done}, MpuObjectSize: aws.Int64(int64(len(whole))), ChecksumType: typ})
 			testutil.Must(t, err)
 			if !strings.HasSuffix(aws.ToString(res.ETag), `-2"`) || res.ChecksumType != typ || !strings.HasSuffix(*res.Location, "/multi/big%2Fobject%2B1") {
-				t.Errorf("completed: %+v", res)
+				t.Errorf("completed: %+v, want an ETag of 2 parts, checksum type %v and the escaped location", res, typ)
 			}
 			get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: key})
 			testutil.Must(t, err)
 			got, err := io.ReadAll(get.Body) // the SDK also verifies the checksum of the whole object
 			testutil.Must(t, err)
 			if !bytes.Equal(got, whole) || get.Metadata["a"] != "b" || aws.ToInt32(get.TagCount) != 1 || aws.ToString(get.ContentType) != "x/y" {
-				t.Errorf("got %d bytes, %+v", len(got), get)
+				t.Errorf("GetObject: got %d bytes, %+v, want the whole body with the metadata, tag and content type of the upload", len(got), get)
 			}
 			second, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: key, PartNumber: aws.Int32(2)})
 			testutil.Must(t, err)
 			got, err = io.ReadAll(second.Body)
 			testutil.Must(t, err)
 			if !bytes.Equal(got, whole[5<<20:]) || aws.ToInt32(second.PartsCount) != 2 {
-				t.Errorf("part 2: %d bytes, %d parts", len(got), aws.ToInt32(second.PartsCount))
+				t.Errorf("part 2: %d bytes, %d parts, want the second of 2 parts", len(got), aws.ToInt32(second.PartsCount))
 			}
 			attr, err := c.GetObjectAttributes(ctx, &s3.GetObjectAttributesInput{Bucket: &bucket, Key: key, ObjectAttributes: []types.ObjectAttributes{
 				"ETag", "Checksum", "ObjectParts", "StorageClass", "ObjectSize"}})
 			testutil.Must(t, err)
 			if aws.ToInt64(attr.ObjectSize) != int64(len(whole)) || attr.ObjectParts == nil || aws.ToInt32(attr.ObjectParts.TotalPartsCount) != 2 ||
 				attr.Checksum == nil || attr.Checksum.ChecksumType != typ {
-				t.Errorf("attributes: %+v", attr)
+				t.Errorf("attributes: %+v, want the whole size, 2 parts and checksum type %v", attr, typ)
 			}
 			if typ == types.ChecksumTypeComposite && len(attr.ObjectParts.Parts) != 2 {
-				t.Errorf("attributes show %d parts", len(attr.ObjectParts.Parts))
+				t.Errorf("attributes show %d parts, want 2", len(attr.ObjectParts.Parts))
 			}
 		})
 	}
@@ -163,7 +163,7 @@ func TestSDKMultipart(t *testing.T) {
 		CopySource: aws.String("multi/big/object%2B1"), CopySourceRange: aws.String("bytes=0-99")})
 	testutil.Must(t, err)
 	if copied.CopyPartResult == nil || aws.ToString(copied.CopyPartResult.ETag) == "" {
-		t.Errorf("part copy: %+v", copied)
+		t.Errorf("part copy: %+v, want an ETag", copied)
 	}
 	_, err = c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, PartNumber: aws.Int32(1),
 		CopySource: aws.String("multi/big/object%2B1"), CopySourceRange: aws.String("bytes=0-99999999")})
@@ -194,11 +194,11 @@ func TestSDKCopyTagDelete(t *testing.T) {
 	head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("copy")})
 	testutil.Must(t, err)
 	if head.Metadata["m"] != "1" || aws.ToString(head.ContentType) != "a/b" || aws.ToInt64(head.ContentLength) != 7 {
-		t.Errorf("copied: %+v", head)
+		t.Errorf("copied: %+v, want the metadata, content type and size of the source", head)
 	}
 	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("copies/copy")})
 	if errorCode(err) != "InvalidRequest" {
-		t.Errorf("copy onto itself: %v", err)
+		t.Errorf("copy onto itself: %v, want InvalidRequest", err)
 	}
 	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("copies/copy"),
 		MetadataDirective: types.MetadataDirectiveReplace, Metadata: map[string]string{"n": "2"}, TaggingDirective: types.TaggingDirectiveReplace, Tagging: aws.String("x=y")})
@@ -206,7 +206,7 @@ func TestSDKCopyTagDelete(t *testing.T) {
 	tags, err := c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy")})
 	testutil.Must(t, err)
 	if len(tags.TagSet) != 1 || *tags.TagSet[0].Key != "x" {
-		t.Errorf("tags: %+v", tags.TagSet)
+		t.Errorf("tags: %+v, want only x", tags.TagSet)
 	}
 	_, err = c.PutObjectTagging(ctx, &s3.PutObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy"), Tagging: &types.Tagging{TagSet: []types.Tag{
 		{Key: aws.String("k1"), Value: aws.String("v1")}, {Key: aws.String("k2"), Value: aws.String("")}}}})
@@ -216,25 +216,25 @@ func TestSDKCopyTagDelete(t *testing.T) {
 	tags, err = c.GetObjectTagging(ctx, &s3.GetObjectTaggingInput{Bucket: &bucket, Key: aws.String("copy")})
 	testutil.Must(t, err)
 	if len(tags.TagSet) != 0 {
-		t.Errorf("tags after delete: %+v", tags.TagSet)
+		t.Errorf("tags after delete: %+v, want none", tags.TagSet)
 	}
 	_, err = c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("c2"), CopySource: aws.String("copies/copy"), CopySourceIfMatch: aws.String(`"nope"`)})
 	if errorCode(err) != "PreconditionFailed" {
-		t.Errorf("conditional copy: %v", err)
+		t.Errorf("conditional copy: %v, want PreconditionFailed", err)
 	}
 
 	// Conditional writes.
 	_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("copy"), Body: strings.NewReader("x"), IfNoneMatch: aws.String("*")})
 	if errorCode(err) != "PreconditionFailed" {
-		t.Errorf("If-None-Match: %v", err)
+		t.Errorf("If-None-Match: %v, want PreconditionFailed", err)
 	}
 	_, err = c.PutObject(ctx, &s3.PutObjectInput{Bucket: &bucket, Key: aws.String("absent"), Body: strings.NewReader("x"), IfMatch: aws.String(`"x"`)})
 	if errorCode(err) != "NoSuchKey" {
-		t.Errorf("If-Match on nothing: %v", err)
+		t.Errorf("If-Match on a missing key: %v", err)
 	}
 	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: aws.String("copy"), IfMatch: aws.String(`"x"`)})
 	if errorCode(err) != "PreconditionFailed" {
-		t.Errorf("conditional delete: %v", err)
+		t.Errorf("conditional delete: %v, want PreconditionFailed", err)
 	}
 
 	put("one", "1")
@@ -243,12 +243,12 @@ func TestSDKCopyTagDelete(t *testing.T) {
 		{Key: aws.String("one")}, {Key: aws.String("two"), ETag: aws.String("wrong")}, {Key: aws.String("never")}}}})
 	testutil.Must(t, err)
 	if len(res.Deleted) != 2 || len(res.Errors) != 1 || *res.Errors[0].Key != "two" || *res.Errors[0].Code != "PreconditionFailed" {
-		t.Errorf("DeleteObjects: %+v %+v", res.Deleted, res.Errors)
+		t.Errorf("DeleteObjects: %+v %+v, want 2 deleted and PreconditionFailed for key two", res.Deleted, res.Errors)
 	}
 	res, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Quiet: aws.Bool(true), Objects: []types.ObjectIdentifier{{Key: aws.String("two")}}}})
 	testutil.Must(t, err)
 	if len(res.Deleted) != 0 || len(res.Errors) != 0 {
-		t.Errorf("quiet: %+v", res)
+		t.Errorf("quiet DeleteObjects = %+v, want an empty result", res)
 	}
 }
 
@@ -280,7 +280,7 @@ func TestSDKPresigned(t *testing.T) {
 	}
 	defer http.DefaultClient.CloseIdleConnections()
 	if resp, body := send("PUT", put.URL, "presigned content", put.SignedHeader); resp.StatusCode != 200 {
-		t.Fatalf("PUT: %d %s", resp.StatusCode, body)
+		t.Fatalf("presigned PUT: %d %s, want 200", resp.StatusCode, body)
 	}
 	get, err := p.PresignGetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, ResponseContentDisposition: aws.String(`attachment; filename="ü.txt"`),
 		ResponseContentType: aws.String("text/other")}, s3.WithPresignExpires(time.Minute))
@@ -288,11 +288,11 @@ func TestSDKPresigned(t *testing.T) {
 	resp, body := send("GET", get.URL, "", nil)
 	if resp.StatusCode != 200 || body != "presigned content" || resp.Header.Get("Content-Type") != "text/other" ||
 		resp.Header.Get("Content-Disposition") != `attachment; filename="ü.txt"` || resp.Header.Get("x-amz-meta-x") != "y" {
-		t.Errorf("GET: %d %q %v", resp.StatusCode, body, resp.Header)
+		t.Errorf("presigned GET: %d %q %v, want 200 with the body, its metadata and the overridden headers", resp.StatusCode, body, resp.Header)
 	}
 	resp, body = send("GET", strings.Replace(get.URL, "X-Amz-Expires=60", "X-Amz-Expires=61", 1), "", nil)
 	if resp.StatusCode != 403 || element(body, "Code") != "SignatureDoesNotMatch" || element(body, "StringToSign") == "" {
-		t.Errorf("tampered: %d %s", resp.StatusCode, body)
+		t.Errorf("tampered URL: got %d %s, want 403 SignatureDoesNotMatch with the string to sign", resp.StatusCode, body)
 	}
 }
 
@@ -313,22 +313,22 @@ func TestSDKVersionsOfUnversioned(t *testing.T) {
 		for _, v := range page.Versions {
 			keys = append(keys, *v.Key)
 			if aws.ToString(v.VersionId) != "null" || !aws.ToBool(v.IsLatest) {
-				t.Errorf("version: %+v", v)
+				t.Errorf("listed version: %+v, want the latest, null version", v)
 			}
 		}
 	}
 	if strings.Join(keys, " ") != "a/1 a/2 b c" {
-		t.Errorf("keys: %v", keys)
+		t.Errorf("listed keys: %v, want a/1 a/2 b c", keys)
 	}
 	get, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: aws.String("b"), VersionId: aws.String("null")})
 	testutil.Must(t, err)
 	if body, _ := io.ReadAll(get.Body); string(body) != "b" {
-		t.Errorf("version null: %q", body)
+		t.Errorf("body of version null: %q, want b", body)
 	}
 	_, err = c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: []types.ObjectIdentifier{{Key: aws.String("b"), VersionId: aws.String("null")}}}})
 	testutil.Must(t, err)
 	if _, err = c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: aws.String("b")}); errorCode(err) != "NotFound" {
-		t.Errorf("after the delete: %v", err)
+		t.Errorf("HeadObject after the delete: %v, want NotFound", err)
 	}
 }
 
@@ -348,12 +348,12 @@ func TestSDKDeleteThousand(t *testing.T) {
 	res, err := c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &bucket, Delete: &types.Delete{Objects: objects}})
 	testutil.Must(t, err)
 	if len(res.Deleted) != 1000 || len(res.Errors) != 0 || *res.Deleted[999].Key != *objects[999].Key {
-		t.Errorf("%d deleted, %d errors", len(res.Deleted), len(res.Errors))
+		t.Errorf("DeleteObjects: %d deleted, %d errors, want all 1000 deleted in order", len(res.Deleted), len(res.Errors))
 	}
 	list, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &bucket})
 	testutil.Must(t, err)
 	if aws.ToInt32(list.KeyCount) != 0 {
-		t.Errorf("%d are left", *list.KeyCount)
+		t.Errorf("%d objects remain, want 0", *list.KeyCount)
 	}
 }
 

@@ -30,7 +30,7 @@ func TestSDKNotificationConfiguration(t *testing.T) {
 		return err
 	}
 	if err := put(false); errorCode(err) != "InvalidArgument" {
-		t.Errorf("targets that nobody named: %v", err)
+		t.Errorf("configuration with unknown targets: %v", err)
 	}
 	testutil.Must(t, put(true))
 	n, err := c.GetBucketNotificationConfiguration(ctx, &s3.GetBucketNotificationConfigurationInput{Bucket: b})

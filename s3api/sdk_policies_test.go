@@ -69,7 +69,7 @@ func TestInvalidBucketPolicyStatementsAreRefused(t *testing.T) {
 		"not on these resources":               {[2]string{`"Action":"s3:GetObject"`, `"Condition":{"StringEquals":{"s3:prefix":"a"}},"Action":"s3:*"`}, noCondition},
 		"a condition that the action knows":    {[2]string{`"Action":"s3:GetObject"`, `"Condition":{"Null":{"s3:x-amz-server-side-encryption":"true"}},"Action":"s3:PutObject"`}, ""},
 		"all actions but one":                  {[2]string{`"Action":"s3:GetObject"`, `"Condition":{"Null":{"s3:x-amz-server-side-encryption":"true"}},"NotAction":"s3:GetObject"`}, ""},
-		"a member that is none":                {[2]string{"Effect", "Efect"}, "Unknown field Efect"},
+		"an unknown member":                    {[2]string{"Effect", "Efect"}, "Unknown field Efect"},
 		"another version":                      {[2]string{"2012", "2013"}, "The policy must contain a valid version string"},
 		"another effect":                       {[2]string{"Deny", "Forbid"}, "Invalid effect: Forbid"},
 		"no JSON":                              {[2]string{"]}", "]"}, "This policy contains invalid Json"},
@@ -92,7 +92,7 @@ func TestInvalidBucketPolicyStatementsAreRefused(t *testing.T) {
 func TestOnlyOwnerAccountManagesBucketPolicy(t *testing.T) {
 	f := start(t)
 	ctx, b := context.Background(), aws.String(f.bucket("stays"))
-	other, account := f.stranger("other")
+	other, account := f.otherAccount("other")
 	all := fmt.Sprintf(`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":"%s"},"Action":"s3:*","Resource":["arn:aws:s3:::stays","arn:aws:s3:::stays/*"]}]}`, account)
 	_, err := f.client().PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: &all})
 	testutil.Must(t, err)
@@ -100,7 +100,7 @@ func TestOnlyOwnerAccountManagesBucketPolicy(t *testing.T) {
 	wantCode(t, "get", err, "MethodNotAllowed")
 	f.putPolicy(*b, `{"Effect":"Allow","Principal":"*","Action":"s3:*","Resource":["arn:aws:s3:::stays","arn:aws:s3:::stays/*"]}`)
 	if a := f.anonymous("GET", "/stays?policy", ""); a.status != 405 || element(a.body, "ResourceType") != "BUCKETPOLICY" || a.header.Get("x-amz-delete-marker") != "" {
-		t.Errorf("anonymous: %d %v %s", a.status, a.header, a.body)
+		t.Errorf("anonymous GetBucketPolicy: got %d %v %s, want 405 for BUCKETPOLICY without a delete marker header", a.status, a.header, a.body)
 	}
 	_, err = f.client().PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: b, Policy: &all})
 	testutil.Must(t, err)

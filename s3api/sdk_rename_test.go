@@ -33,7 +33,7 @@ func TestRenameObject(t *testing.T) {
 	got, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: aws.String("d2")})
 	testutil.Must(t, err)
 	if body, _ := io.ReadAll(got.Body); string(body) != "one" || *got.ETag != *a.ETag || got.Metadata["m"] != "1" {
-		t.Errorf("renamed = %q, %+v", body, got)
+		t.Errorf("renamed = %q, %+v, want the original body, ETag and metadata", body, got)
 	}
 	_, err = c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("dir/ä + b")})
 	wantAPI(t, err, "NotFound")
@@ -48,14 +48,14 @@ func TestRenameObject(t *testing.T) {
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("c"), DestinationIfNoneMatch: aws.String("*")}), "PreconditionFailed")
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("x"), SourceIfMatch: aws.String("other")}), "PreconditionFailed")
 	if a := f.do("PUT", "/"+b+"/x?renameObject", "", "x-amz-rename-source: d2", "x-amz-rename-source-if-match: other"); !strings.Contains(a.body, "<Condition>x-amz-rename-source-If-Match</Condition>") {
-		t.Errorf("a source that is another: %d %s", a.status, a.body)
+		t.Errorf("rename with a mismatched source: %d %s", a.status, a.body)
 	}
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("d2")}), "InvalidRequest")
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("x"), RenameSource: aws.String("none")}), "NoSuchKey")
 	testutil.Must(t, rename(s3.RenameObjectInput{Key: aws.String("c"), ClientToken: aws.String("t1")}))
 	testutil.Must(t, rename(s3.RenameObjectInput{Key: aws.String("c"), ClientToken: aws.String("t1")}))
 	wantAPI(t, rename(s3.RenameObjectInput{Key: aws.String("c"), RenameSource: aws.String("y"), ClientToken: aws.String("t1")}), "IdempotencyParameterMismatch")
-	stranger, _ := f.stranger("eve")
-	_, err = stranger.RenameObject(ctx, &s3.RenameObjectInput{Bucket: &b, Key: aws.String("x"), RenameSource: aws.String("c")})
+	otherAccount, _ := f.otherAccount("eve")
+	_, err = otherAccount.RenameObject(ctx, &s3.RenameObjectInput{Bucket: &b, Key: aws.String("x"), RenameSource: aws.String("c")})
 	wantAPI(t, err, "AccessDenied")
 }

@@ -161,9 +161,9 @@ func TestLegacyReplicationUsesAuthorPermissions(t *testing.T) {
 
 	// A user who can configure replication but cannot read the bucket must not get copies of its objects.
 	eve := f.user("eve", testAccount, `{"Effect":"Allow","Action":"s3:PutReplicationConfiguration","Resource":"*"},{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::dst*"}`)
-	wantCode(t, "a role that the sender may not pass", eve.replicate("src", "dst"), "AccessDenied")
+	wantCode(t, "a role that the caller may not pass", eve.replicate("src", "dst"), "AccessDenied")
 	f.grant("eve", `{"Effect":"Allow","Action":["s3:PutReplicationConfiguration","iam:PassRole"],"Resource":"*"}`)
-	wantCode(t, "a role that the sender may pass", eve.replicate("src", "dst"), "")
+	wantCode(t, "a role that the caller may pass", eve.replicate("src", "dst"), "")
 }
 
 // TestReplicationWithoutAuthor checks configurations that were stored without their author. They still work, unless a user
@@ -278,7 +278,7 @@ func TestTargetsAreIsolatedByAccount(t *testing.T) {
 	allow("hers")
 	testutil.Must(t, party{Client: c}.replicate(*mine, "hers"))
 	if got := source.replicated(c, "mine", "across"); got != "COMPLETED" {
-		t.Errorf("to a bucket of another account that lets it in: %s", got)
+		t.Errorf("to a bucket of another account that allows it: %s", got)
 	}
 	source.versioned("next")
 	testutil.Must(t, party{Client: c}.replicate(*mine, "next"))

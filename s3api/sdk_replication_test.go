@@ -82,7 +82,7 @@ func TestSDKReplication(t *testing.T) {
 		check(t, g.Body.Close())
 		if !bytes.Equal(body, data) || g.Metadata["m"] != "1" || aws.ToString(g.ContentType) != "text/x" || aws.ToInt32(g.TagCount) != 1 ||
 			where == "near" && g.ReplicationStatus != "REPLICA" || where == "far" && g.StorageClass != types.StorageClassStandardIa {
-			t.Errorf("%s: %d bytes, %+v", where, len(body), g)
+			t.Errorf("replica %s: %d bytes, %+v, want the source's body and attributes, with the status and class of the destination", where, len(body), g)
 		}
 	}
 	// The replica of a multipart upload has the same parts, and so the same ETag.
@@ -117,7 +117,7 @@ func TestSDKReplication(t *testing.T) {
 			check(t, err)
 			check(t, g.Body.Close())
 			if !bytes.Equal(body, part) || aws.ToString(g.ETag) != aws.ToString(whole.ETag) || g.Metadata["m"] != "1" || aws.ToInt32(g.TagCount) != 1 || aws.ToInt32(g.PartsCount) != 3 {
-				t.Errorf("%s: part %d has %d bytes, %+v", where, i+1, len(body), g)
+				t.Errorf("replica %s: part %d has %d bytes, %+v, want the source's part, ETag and attributes", where, i+1, len(body), g)
 			}
 		}
 	}
@@ -193,10 +193,10 @@ func TestSDKNotificationReachesWebhook(t *testing.T) {
 			`"requestParameters":{"sourceIPAddress":"127.0.0.1"}`, `"x-amz-request-id":"`, `"configurationId":"q"`, `"bucket":{"name":"tell","ownerIdentity":{"principalId":"`, `"arn":"arn:aws:s3:::tell"`,
 			`"object":{"key":"a+b","size":5,"eTag":"5d41402abc4b2a76b9719d911017c592","sequencer":"`} {
 			if !strings.Contains(m, part) {
-				t.Errorf("%s lacks %s", m, part)
+				t.Errorf("event %s lacks %s", m, part)
 			}
 		}
 	case <-time.After(60 * time.Second):
-		t.Fatal("nothing is heard")
+		t.Fatal("the webhook received no notification")
 	}
 }

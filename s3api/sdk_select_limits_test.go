@@ -49,7 +49,7 @@ func TestConcurrentSelectsAreLimited(t *testing.T) {
 	out, err := f.client().SelectObjectContent(ctx, in)
 	testutil.Must(t, err)
 	if _, err := f.client().SelectObjectContent(ctx, in); errorCode(err) != "Busy" {
-		t.Errorf("a second query: %v", err)
+		t.Errorf("a second query: %v, want Busy", err)
 	}
 	testutil.Must(t, out.GetStream().Close())
 	short := &s3.SelectObjectContentInput{Key: in.Key, Expression: aws.String("SELECT 1 FROM S3Object LIMIT 1"), InputSerialization: in.InputSerialization, OutputSerialization: toCSV}

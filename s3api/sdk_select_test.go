@@ -101,9 +101,9 @@ func TestSelectObjectContent(t *testing.T) {
 	} {
 		got, stats, err := selected(c, &tc.in)
 		if err != nil || got != tc.want {
-			t.Errorf("%s: %.200q, %v", what, got, err)
+			t.Errorf("%s: %.200q, %v, want %.200q", what, got, err, tc.want)
 		} else if *stats.BytesReturned != int64(len(got)) || *stats.BytesScanned == 0 || *stats.BytesProcessed == 0 {
-			t.Errorf("%s: %d scanned, %d processed, %d returned", what, *stats.BytesScanned, *stats.BytesProcessed, *stats.BytesReturned)
+			t.Errorf("%s: %d scanned, %d processed, %d returned, want statistics that match the result", what, *stats.BytesScanned, *stats.BytesProcessed, *stats.BytesReturned)
 		}
 	}
 
@@ -155,8 +155,8 @@ func TestSelectObjectContent(t *testing.T) {
 			wantAPI(t, err, code)
 		}
 	}
-	stranger, _ := f.stranger("eve")
-	_, _, err = selected(stranger, &s3.SelectObjectContentInput{Key: aws.String("csv"), Expression: aws.String("select * from S3Object"), InputSerialization: csvHeader, OutputSerialization: toCSV})
+	otherAccount, _ := f.otherAccount("eve")
+	_, _, err = selected(otherAccount, &s3.SelectObjectContentInput{Key: aws.String("csv"), Expression: aws.String("select * from S3Object"), InputSerialization: csvHeader, OutputSerialization: toCSV})
 	wantAPI(t, err, "AccessDenied")
 	// A client that disconnects early must not leave the object open.
 	out, err := c.SelectObjectContent(context.Background(), &s3.SelectObjectContentInput{Bucket: aws.String("bkt"), Key: aws.String("large"), ExpressionType: types.ExpressionTypeSql,

@@ -59,7 +59,7 @@ func TestSDKPutGetAndDeleteObject(t *testing.T) {
 			if aws.ToString(get.ETag) != etag || aws.ToString(get.ContentType) != "text/x-test" || aws.ToInt64(get.ContentLength) != int64(size) ||
 				aws.ToString(get.CacheControl) != "no-cache" || get.Metadata["mixed-case"] != "value" ||
 				aws.ToString(get.ChecksumCRC32) != aws.ToString(put.ChecksumCRC32) || get.ChecksumType != types.ChecksumTypeFullObject {
-				t.Errorf("headers: %+v", get)
+				t.Errorf("GetObject = %+v, want the ETag, headers, metadata and checksum of the put", get)
 			}
 			if m := get.Metadata["german"]; m != "=?UTF-8?Q?Gr=C3=BC=C3=9Fe?=" {
 				t.Errorf("metadata that is not ASCII: %q", m)
@@ -67,7 +67,7 @@ func TestSDKPutGetAndDeleteObject(t *testing.T) {
 			head, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &bucket, Key: &key})
 			testutil.Must(t, err)
 			if aws.ToInt64(head.ContentLength) != int64(size) || aws.ToString(head.ETag) != etag || head.ChecksumCRC32 != nil {
-				t.Errorf("head: %+v", head)
+				t.Errorf("head: %+v, want the size and ETag of the put, and no checksum", head)
 			}
 			if size > 100 {
 				part, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key, Range: aws.String("bytes=10-99")})
@@ -75,14 +75,14 @@ func TestSDKPutGetAndDeleteObject(t *testing.T) {
 				got, err := io.ReadAll(part.Body)
 				testutil.Must(t, err)
 				if !bytes.Equal(got, data[10:100]) || aws.ToString(part.ContentRange) != fmt.Sprintf("bytes 10-99/%d", size) {
-					t.Errorf("range: %d bytes, %s", len(got), aws.ToString(part.ContentRange))
+					t.Errorf("range: %d bytes, %s, want bytes 10-99", len(got), aws.ToString(part.ContentRange))
 				}
 			}
 			_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &bucket, Key: &key})
 			testutil.Must(t, err)
 			_, err = c.GetObject(ctx, &s3.GetObjectInput{Bucket: &bucket, Key: &key})
 			if errorCode(err) != "NoSuchKey" {
-				t.Errorf("get after delete: %v", err)
+				t.Errorf("get after delete: %v, want NoSuchKey", err)
 			}
 		})
 	}
@@ -115,22 +115,22 @@ func TestSDKListing(t *testing.T) {
 				}
 				got = append(got, key)
 				if aws.ToInt64(o.Size) != 1 || o.Owner == nil || o.StorageClass != "STANDARD" || aws.ToString(o.ETag) == "" || o.LastModified == nil {
-					t.Errorf("entry: %+v", o)
+					t.Errorf("listed entry: %+v, want size 1, class STANDARD, an owner, an ETag and a time", o)
 				}
 			}
 		}
 		if strings.Join(got, "\n") != strings.Join(want, "\n") {
-			t.Errorf("encoding %q: got %q", encoding, got)
+			t.Errorf("encoding %q: got %q, want %q", encoding, got, want)
 		}
 	}
 	page, err := c.ListObjects(ctx, &s3.ListObjectsInput{Bucket: &bucket, Delimiter: aws.String("/"), MaxKeys: aws.Int32(2)})
 	testutil.Must(t, err)
 	if len(page.CommonPrefixes) != 2 || !aws.ToBool(page.IsTruncated) || aws.ToString(page.NextMarker) != "b c/" {
-		t.Errorf("delimiter: %+v", page)
+		t.Errorf("listing with a delimiter: %+v, want 2 common prefixes, truncated at b c/", page)
 	}
 	page, err = c.ListObjects(ctx, &s3.ListObjectsInput{Bucket: &bucket, Delimiter: aws.String("/"), Marker: page.NextMarker})
 	testutil.Must(t, err)
 	if len(page.CommonPrefixes) != 0 || len(page.Contents) != 1 || aws.ToString(page.Contents[0].Key) != "z" {
-		t.Errorf("second page: %+v", page)
+		t.Errorf("second page: %+v, want only key z", page)
 	}
 }

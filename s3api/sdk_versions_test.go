@@ -110,19 +110,19 @@ func TestSDKVersions(t *testing.T) {
 		t.Errorf("DeleteObjects = %+v, want the old delete marker removed and a new one created", res)
 	}
 	if got := read("k", ""); got != "two" {
-		t.Errorf("without the marker: %q", got)
+		t.Errorf("GetObject after the delete marker was removed = %q, want two", got)
 	}
 	f.versioning(b, types.BucketVersioningStatusSuspended)
 	if v := put("k", "null2"); v != "" {
 		t.Errorf("suspended put returned version %q", v)
 	}
 	if read("k", "null") != "null2" || read("k", one) != "one" {
-		t.Error("suspended: the wrong versions")
+		t.Error("wrong versions after a put with suspended versioning")
 	}
 	_, err = c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("k"), VersionId: &two})
 	testutil.Must(t, err)
 	if got := read("k", two); got != "NoSuchVersion" {
-		t.Errorf("deleted version: %q", got)
+		t.Errorf("GetObject of a deleted version: %q, want NoSuchVersion", got)
 	}
 }
 
@@ -186,6 +186,6 @@ func TestVersioningErrors(t *testing.T) {
 		}
 	}
 	if a := f.anonymous("GET", "/bkt?versions", ""); a.status != 403 {
-		t.Errorf("anonymous: %d", a.status)
+		t.Errorf("anonymous ListObjectVersions: got %d, want 403", a.status)
 	}
 }

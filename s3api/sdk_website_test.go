@@ -70,7 +70,7 @@ func TestSDKWebsite(t *testing.T) {
 
 	const host = "site.web.example.test"
 	if a := f.visit(f.addr, "GET", host, "/"); a.status != 403 || !strings.Contains(a.body, "<li>Code: AccessDenied</li>") {
-		t.Errorf("private: %d %s", a.status, a.body)
+		t.Errorf("private website: got %d %s, want 403 AccessDenied", a.status, a.body)
 	}
 	f.do("DELETE", "/site?publicAccessBlock", "")
 	f.putPolicy("site", publicRead)

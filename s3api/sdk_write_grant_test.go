@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/s3api"
 )
 
-// endings returns all requests that replace, hide or delete the object "mine", or that use an upload of its owner.
-func endings(f *fixture, p party, b *string, upload *string) map[string]func() error {
+// destructiveRequests returns all requests that replace, hide or delete the object "mine", or that use an upload of its owner.
+func destructiveRequests(f *fixture, p party, b *string, upload *string) map[string]func() error {
 	ctx := context.Background()
 	key := aws.String("mine")
 	form := form{file: "x", fields: [][2]string{{"key", "mine"}}}
@@ -120,7 +120,7 @@ func TestWriteGrantIsForNewObjects(t *testing.T) {
 				testutil.Must(t, owner.put(b, "public", "public-read"))
 				up, err := owner.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: b, Key: aws.String("large")})
 				testutil.Must(t, err)
-				for how, do := range endings(f, bob, b, up.UploadId) {
+				for how, do := range destructiveRequests(f, bob, b, up.UploadId) {
 					if !strings.HasPrefix(how, "rename") || !versioned {
 						wantCode(t, name+", "+what+": "+how, do(), "AccessDenied")
 					}

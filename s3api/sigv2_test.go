@@ -29,19 +29,19 @@ func TestSignatureV2(t *testing.T) {
 	auth := "Authorization: AWS " + testKeyID + ":" + signV2("PUT\n\ntext/plain\n"+date+"\nx-amz-meta-a:b\n/old/dir/k")
 	a := f.anonymous("PUT", "/old/dir/k", "content", "Date: "+date, "Content-Type: text/plain", "x-amz-meta-a: b", auth)
 	if a.status != 200 {
-		t.Fatalf("header: %d %s", a.status, a.body)
+		t.Fatalf("Version 2 signature in the header: %d %s, want 200", a.status, a.body)
 	}
 	expires := time.Now().Add(time.Minute).Unix()
 	target := fmt.Sprintf("/old/dir/k?AWSAccessKeyId=%s&Expires=%d&Signature=%s", testKeyID, expires, url.QueryEscape(signV2(fmt.Sprintf("GET\n\n\n%d\n/old/dir/k", expires))))
 	if a := f.anonymous("GET", target, ""); a.body != "content" || a.header.Get("x-amz-meta-a") != "b" {
-		t.Errorf("presigned: %d %s", a.status, a.body)
+		t.Errorf("presigned: %d %s, want the object with its metadata", a.status, a.body)
 	}
 	if a := f.anonymous("GET", target+"x", ""); a.code() != "SignatureDoesNotMatch" {
-		t.Errorf("tampered: %d %s", a.status, a.body)
+		t.Errorf("tampered: %d %s, want SignatureDoesNotMatch", a.status, a.body)
 	}
 	strict := start(t, func(c *s3api.Config) { c.DisableV2 = true })
 	if a := strict.anonymous("GET", target, ""); a.code() != "InvalidRequest" {
-		t.Errorf("disabled: %d %s", a.status, a.body)
+		t.Errorf("Version 2 disabled: %d %s, want InvalidRequest", a.status, a.body)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestSignatureV2IsUnambiguous(t *testing.T) {
 	link := "/bkt/k?response-content-type=a%26b&versionId=" + old
 	signature := presignV2("GET", link)
 	if a := f.anonymous("GET", link+"&"+signature, ""); a.body != "old" || a.header.Get("Content-Type") != "a&b" {
-		t.Errorf("as signed: %d %s", a.status, a.body)
+		t.Errorf("URL as signed: %d %s, want the old version with the overridden content type", a.status, a.body)
 	}
 	if a := f.anonymous("GET", "/bkt/k?response-content-type=a%26b%26versionId%3D"+old+"&"+signature, ""); a.code() != "SignatureDoesNotMatch" {
 		t.Errorf("the version in the value before it: %d %s", a.status, a.body)
@@ -198,7 +198,7 @@ func TestSignatureV2IsUnambiguous(t *testing.T) {
 		}
 	}
 	if a := f.do("HEAD", "/bkt/m", ""); a.header.Get("x-amz-meta-a") != "1" || a.header.Get("x-amz-meta-b") != "2" {
-		t.Errorf("metadata: %v", a.header)
+		t.Errorf("metadata: %v, want a=1 and b=2", a.header)
 	}
 }
 
@@ -249,10 +249,10 @@ func TestHoistedHeaders(t *testing.T) {
 		t.Fatalf("PutObject with hoisted headers: got %d %s, want 200", a.status, a.body)
 	}
 	if a := f.do("GET", "/bkt/k", ""); a.header.Get("x-amz-meta-m") != "1" || a.body != "body" {
-		t.Errorf("metadata: %v", a.header)
+		t.Errorf("metadata: %v, want m=1 and the body that was put", a.header)
 	}
 	if a := f.do("PUT", "/bkt/k", "body", "x-amz-checksum-crc32: AAAAAA=="); a.code() != "BadDigest" {
-		t.Errorf("checksum of nothing in a header: %d %s", a.status, a.body)
+		t.Errorf("checksum of an empty body in a header: %d %s", a.status, a.body)
 	}
 	if a := put("versionId=a&versionId=b", "body"); a.code() != "InvalidArgument" {
 		t.Errorf("a parameter with two values: %d %s", a.status, a.body)

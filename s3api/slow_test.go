@@ -34,17 +34,17 @@ func TestSlowResponsesAreKeptAlive(t *testing.T) {
 		bad := &types.CompletedMultipartUpload{Parts: []types.CompletedPart{{PartNumber: aws.Int32(2), ETag: part.ETag}}}
 		_, err = c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, MultipartUpload: bad})
 		if errorCode(err) != "InvalidPart" {
-			t.Errorf("wrong part: %v", err)
+			t.Errorf("wrong part: %v, want InvalidPart", err)
 		}
 		res, err := c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &bucket, Key: key, UploadId: up.UploadId, MultipartUpload: done})
 		testutil.Must(t, err)
 		if !strings.HasSuffix(aws.ToString(res.ETag), `-1"`) {
-			t.Errorf("completed: %+v", res)
+			t.Errorf("completed: %+v, want an ETag of 1 part", res)
 		}
 		cp, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &bucket, Key: aws.String("copy"), CopySource: aws.String("slow/k")})
 		testutil.Must(t, err)
 		if cp.CopyObjectResult == nil || aws.ToString(cp.CopyObjectResult.ETag) == "" {
-			t.Errorf("copied: %+v", cp)
+			t.Errorf("copied: %+v, want an ETag", cp)
 		}
 	}
 	// The client disconnects before the response is complete.
@@ -90,10 +90,10 @@ func TestShutdownDrains(t *testing.T) {
 	_, err = io.WriteString(c, wire[len(wire)-1000:])
 	testutil.Must(t, err)
 	if a := c.read("PUT"); a.status != 200 || !a.close {
-		t.Errorf("the request under way: %d %s close=%t", a.status, a.body, a.close)
+		t.Errorf("the request in progress: %d %s close=%t", a.status, a.body, a.close)
 	}
 	wg.Wait()
 	if _, err := c.br.ReadByte(); !errors.Is(err, io.EOF) {
-		t.Errorf("after the shutdown: %v", err)
+		t.Errorf("read after the shutdown: %v, want EOF", err)
 	}
 }

@@ -56,7 +56,7 @@ func TestUnauthenticatedBodiesHaveADeadline(t *testing.T) {
 	_, err = io.WriteString(c, wire[len(wire)-20:])
 	testutil.Must(t, err)
 	if a := c.read("POST"); a.status != 200 {
-		t.Errorf("a signed one: %d %s", a.status, a.body)
+		t.Errorf("slow signed request: got %d %s, want 200", a.status, a.body)
 	}
 }
 
@@ -75,16 +75,16 @@ func TestMemoryOfAnonymousRequestsIsLimited(t *testing.T) {
 		if a := f.anonymous("PUT", "/bkt/k", body); a.code() == "SlowDown" && a.status == 503 {
 			break
 		} else if a.status != 403 || time.Now().After(deadline) {
-			t.Fatalf("an anonymous upload: %d %s", a.status, a.code())
+			t.Fatalf("an anonymous upload: %d %s, want 403, then 503 SlowDown before the deadline", a.status, a.code())
 		}
 	}
 	if a := f.do("PUT", "/bkt/k", body); a.status != 200 {
-		t.Errorf("a signed upload: %d %s", a.status, a.body)
+		t.Errorf("a signed upload: %d %s, want 200", a.status, a.body)
 	}
 	_ = c.Close()
 	for deadline := time.Now().Add(60 * time.Second); f.anonymous("PUT", "/bkt/k", body).status != 403; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("memory is not given back")
+			t.Fatal("the memory of anonymous requests was not released")
 		}
 	}
 }

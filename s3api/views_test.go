@@ -174,11 +174,11 @@ func FuzzSignedForm(f *testing.F) {
 		if a.status >= 300 {
 			return
 		}
-		made := watch.of(a)
-		if made.Bucket != "bkt" || !strings.HasPrefix(made.Key, "up/") {
-			t.Fatalf("%q=%q made %s/%s", name, value, made.Bucket, made.Key)
+		created := watch.of(a)
+		if created.Bucket != "bkt" || !strings.HasPrefix(created.Key, "up/") {
+			t.Fatalf("field %q=%q created %s/%s, want a key below bkt/up/", name, value, created.Bucket, created.Key)
 		}
-		o := s.of(t).do("HEAD", "/bkt/"+strings.ReplaceAll(reencode(made.Key), "%2F", "/"), "")
+		o := s.of(t).do("HEAD", "/bkt/"+strings.ReplaceAll(reencode(created.Key), "%2F", "/"), "")
 		var meta []string
 		for h := range o.header {
 			if strings.HasPrefix(strings.ToLower(h), "x-amz-meta-") {
@@ -187,7 +187,7 @@ func FuzzSignedForm(f *testing.F) {
 		}
 		if o.status != 200 || len(meta) != 1 || o.header.Get("x-amz-meta-a") != "1" || o.header.Get("Content-Type") != "text/plain" ||
 			o.header.Get("x-amz-storage-class") != "" || o.header.Get("x-amz-tagging-count") != "" {
-			t.Errorf("%q=%q (first: %v) made %d %v", name, value, first, o.status, o.header)
+			t.Errorf("field %q=%q (first: %v) created an object with HEAD response %d %v, want only what the policy allows", name, value, first, o.status, o.header)
 		}
 	})
 }

@@ -45,7 +45,7 @@ func TestUnusualKeysRoundTrip(t *testing.T) {
 			continue
 		}
 		if body, _ := io.ReadAll(get.Body); string(body) != key {
-			t.Errorf("%q holds %q", key, body)
+			t.Errorf("object %q holds %q, want its key as content", key, body)
 		}
 	}
 	list, err := c.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: &bucket, EncodingType: "url"})
@@ -87,7 +87,7 @@ func TestVirtualHost(t *testing.T) {
 		}
 	}
 	if a := f.do("GET", "/?max-keys=1", "", "Host: plain.s3.example.test"); element(a.body, "Name") != "plain" {
-		t.Errorf("listing by host: %s", a.body)
+		t.Errorf("listing by host: %s, want bucket plain", a.body)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestConditionalReads(t *testing.T) {
 				t.Errorf("%s %v: got %d, want %d", method, c.header, a.status, c.status)
 			}
 			if a.status == 304 && (a.body != "" || a.header.Get("ETag") != etag || a.header.Get("Last-Modified") != modified) {
-				t.Errorf("%s %v: 304 with %q %v", method, c.header, a.body, a.header)
+				t.Errorf("%s %v: 304 with %q %v, want no body, and the ETag and Last-Modified of the object", method, c.header, a.body, a.header)
 			}
 		}
 	}
@@ -157,10 +157,10 @@ func TestRangeRequests(t *testing.T) {
 	} {
 		a := f.do("GET", "/bkt/k", "", "Range: "+spec, "x-amz-checksum-mode: ENABLED")
 		if a.status != want.status || a.header.Get("Content-Range") != want.cr || a.status < 400 && a.body != want.body {
-			t.Errorf("%s: got %d %q %q", spec, a.status, a.body, a.header.Get("Content-Range"))
+			t.Errorf("range %s: got %d %q %q, want %d %q %q", spec, a.status, a.body, a.header.Get("Content-Range"), want.status, want.body, want.cr)
 		}
 		if sum := a.header.Get("x-amz-checksum-crc32"); (sum != "") != (a.status < 400 && len(a.body) == 10) {
-			t.Errorf("%s: checksum %q with status %d", spec, sum, a.status)
+			t.Errorf("%s: checksum %q with status %d, want a checksum only for the whole object", spec, sum, a.status)
 		}
 	}
 }
@@ -197,11 +197,11 @@ func TestStreamingUploads(t *testing.T) {
 		a := send(target, unsigned(content, "x-amz-checksum-crc32:"+sum), chunked, length, "x-amz-trailer: x-amz-checksum-crc32",
 			"x-amz-sdk-checksum-algorithm: CRC32", "Content-Encoding: gzip,aws-chunked")
 		if a.status != 200 || a.header.Get("x-amz-checksum-crc32") != sum {
-			t.Fatalf("chunked=%t: %d %s %v", chunked, a.status, a.body, a.header)
+			t.Fatalf("chunked=%t: %d %s %v, want 200 with CRC32 %s", chunked, a.status, a.body, a.header, sum)
 		}
 		g := f.do("GET", target, "", "x-amz-checksum-mode: ENABLED")
 		if g.body != content || g.header.Get("x-amz-checksum-crc32") != sum || g.header.Get("Content-Encoding") != "gzip" {
-			t.Errorf("chunked=%t: stored %q %v", chunked, g.body, g.header)
+			t.Errorf("chunked=%t: stored %q %v, want the decoded content with its checksum and Content-Encoding gzip", chunked, g.body, g.header)
 		}
 	}
 	for name, c := range map[string]struct {
@@ -238,11 +238,11 @@ func TestStreamingUploads(t *testing.T) {
 		a := c.read("PUT")
 		c.Close()
 		if want := map[string]int{"right": 200, "altered": 403}[name]; a.status != want {
-			t.Errorf("signed chunks, %s: %d %s", name, a.status, a.body)
+			t.Errorf("signed chunks, %s: %d %s, want %d", name, a.status, a.body, want)
 		}
 	}
 	if a := f.do("GET", "/bkt/signed", ""); a.body != content {
-		t.Errorf("stored %q", a.body)
+		t.Errorf("stored %q, want %q", a.body, content)
 	}
 }
 
@@ -283,7 +283,7 @@ func TestExpectContinue(t *testing.T) {
 	_, _ = c.br.ReadString('\n')
 	fmt.Fprint(c, r.body)
 	if a := c.read("PUT"); a.status != 200 || a.header.Get("ETag") == "" {
-		t.Errorf("got %d %s", a.status, a.body)
+		t.Errorf("PUT after 100 Continue: got %d %s, want 200 with an ETag", a.status, a.body)
 	}
 	// With a wrong signature, the server does not ask for the body.
 	r.sign(f.addr, testKeyID, "wrong")
@@ -293,7 +293,7 @@ func TestExpectContinue(t *testing.T) {
 	fmt.Fprint(c, head+"\r\n\r\n")
 	a := c.read("PUT")
 	if a.status != 403 || a.code() != "SignatureDoesNotMatch" || !a.close || a.header.Get("x-amz-request-id") == "" {
-		t.Errorf("got %d %s close=%t", a.status, a.code(), a.close)
+		t.Errorf("PUT with a wrong signature: got %d %s close=%t, want 403 SignatureDoesNotMatch with a request ID, and the connection closed", a.status, a.code(), a.close)
 	}
 	f.events.waitFor(t, a.header.Get("x-amz-request-id"))
 }
@@ -314,7 +314,7 @@ func TestInterruptedUploadsStoreNothing(t *testing.T) {
 		if size > 8<<10 { // for smaller bodies, the timeout for the header still applies
 			a := c.read("PUT")
 			if a.status != 400 || a.code() != "RequestTimeout" || !a.close {
-				t.Errorf("%d bytes, stalled: %d %s", size, a.status, a.code())
+				t.Errorf("%d bytes, stalled: %d %s, want 400 RequestTimeout and the connection closed", size, a.status, a.code())
 			}
 		}
 		c.Close()
@@ -326,7 +326,7 @@ func TestInterruptedUploadsStoreNothing(t *testing.T) {
 	}
 	time.Sleep(100 * time.Millisecond)
 	if a := f.do("GET", "/bkt", ""); strings.Contains(a.body, "<Key>") {
-		t.Errorf("stored: %s", a.body)
+		t.Errorf("listing after interrupted uploads = %s, want no objects", a.body)
 	}
 }
 
@@ -357,13 +357,13 @@ func TestInterruptedDownloadsLeakNothing(t *testing.T) {
 			if ev.Operation == "GetObject" {
 				left++
 				if ev.Status != 200 || ev.Err == nil || ev.Code != "" || ev.Cut || ev.BytesOut >= 8<<20 {
-					t.Errorf("a client left: %+v", ev)
+					t.Errorf("event of an interrupted download = %+v, want status 200, a client error and a partial body", ev)
 				}
 			}
 		}
 		f.events.mu.Unlock()
 		if time.Now().After(deadline) {
-			t.Fatalf("%d clients left, 5 did", left)
+			t.Fatalf("%d disconnects were reported, want 5", left)
 		}
 	}
 	if a := f.do("GET", "/bkt/big", ""); a.body != body {
@@ -387,7 +387,7 @@ func TestMalformedRequestsAreRefused(t *testing.T) {
 		testutil.Must(t, err)
 		a := conn.read("GET")
 		if a.code() != c.code || a.header.Get("x-amz-request-id") == "" || a.header.Get("Date") == "" {
-			t.Errorf("%s: got %d %s %v", name, a.status, a.body, a.header)
+			t.Errorf("%s: got %d %s %v, want code %s with a request ID and a date", name, a.status, a.body, a.header, c.code)
 		}
 		conn.Close()
 	}
@@ -403,7 +403,7 @@ func TestResponsesMatchGoldenDocuments(t *testing.T) {
 	f.do("PUT", "/gold/top", "y", "x-amz-storage-class: STANDARD_IA")
 	up := f.do("POST", "/gold/up?uploads", "")
 	if !strings.HasPrefix(up.body, `<?xml version="1.0" encoding="UTF-8"?>`+"\n"+`<InitiateMultipartUploadResult xmlns="http://s3.amazonaws.com/doc/2006-03-01/"><Bucket>gold</Bucket><Key>up</Key><UploadId>`) {
-		t.Errorf("CreateMultipartUpload: %s", up.body)
+		t.Errorf("CreateMultipartUpload: %s, want the golden document", up.body)
 	}
 	const ns = ` xmlns="http://s3.amazonaws.com/doc/2006-03-01/"`
 	for _, c := range []struct{ method, target, body, want string }{
@@ -569,7 +569,7 @@ func TestWrongContentLengthClosesConnection(t *testing.T) {
 		t.Errorf("PUT: got %d %s %v, want 400 BadDigest", a.status, a.body, a.header)
 	}
 	if _, err := c.br.ReadByte(); !errors.Is(err, io.EOF) {
-		t.Error("the connection goes on")
+		t.Error("the connection is still open, want it closed")
 	}
 }
 

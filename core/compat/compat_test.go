@@ -28,7 +28,7 @@ func TestCephSetsEveryField(t *testing.T) {
 	v := reflect.ValueOf(compat.Ceph())
 	for i := range v.NumField() {
 		if f := v.Field(i); f.Kind() != reflect.Bool || !f.Bool() {
-			t.Errorf("%s is %v", v.Type().Field(i).Name, f)
+			t.Errorf("field %s of the Ceph dialect is %v, want true", v.Type().Field(i).Name, f)
 		}
 	}
 }
@@ -41,7 +41,7 @@ func TestEveryFieldIsDocumented(t *testing.T) {
 	}
 	_, section, found := strings.Cut(string(doc), "\n## The dialect of Ceph\n")
 	if !found {
-		t.Fatal("there is no section about the dialect of Ceph")
+		t.Fatal("the documentation has no section about the dialect of Ceph")
 	}
 	section, _, _ = strings.Cut(section, "\n## ")
 	rows := map[string]int{}
@@ -50,11 +50,11 @@ func TestEveryFieldIsDocumented(t *testing.T) {
 	}
 	for _, f := range reflect.VisibleFields(reflect.TypeFor[compat.Dialect]()) {
 		if rows[f.Name] != 1 {
-			t.Errorf("%s has %d rows", f.Name, rows[f.Name])
+			t.Errorf("field %s has %d rows in the documentation, want 1", f.Name, rows[f.Name])
 		}
 		delete(rows, f.Name)
 	}
 	for name := range rows {
-		t.Errorf("%s is no field", name)
+		t.Errorf("the documentation has a row for %s, which is not a field of Dialect", name)
 	}
 }

@@ -75,7 +75,7 @@ func (t *Target) plainFrom(all []Target) string {
 	return ""
 }
 
-// sameServer reports whether a connection that was made for t can be used for u.
+// sameServer reports whether a connection that was opened for t can be used for u.
 func (t *Target) sameServer(u *Target) bool {
 	return t.URL == u.URL && t.AccessKey == u.AccessKey && t.Secret == u.Secret
 }

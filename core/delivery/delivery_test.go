@@ -76,7 +76,7 @@ func TestTargetsAreStoredAndValidated(t *testing.T) {
 	it := view.Scan(kv.ScanOptions{Lower: []byte("rm."), Upper: keys.PrefixEnd([]byte("rm."))})
 	for ok := it.First(); ok; ok = it.Next() {
 		if bytes.Contains(it.Value(), []byte(secret)) {
-			t.Error("the secret is stored as it is")
+			t.Error("the secret is stored in plaintext")
 		}
 	}
 	testutil.Must(t, it.Close())
@@ -87,7 +87,7 @@ func TestTargetsAreStoredAndValidated(t *testing.T) {
 	testutil.Must(t, ts.Delete(ctx, "queue"))
 	for _, err := range []error{ts.Delete(ctx, "queue"), p.Find(ctx, account, "arn:aureole:sqs:::queue"), p.Publish(ctx, account, "arn:aureole:sqs:::queue", nil)} {
 		if errs.KindOf(err) != errs.NotFound {
-			t.Errorf("of a target that is gone: %v", err)
+			t.Errorf("unexpected result for a deleted target: %v", err)
 		}
 	}
 	for name, bad := range map[string]delivery.Target{
@@ -129,11 +129,11 @@ func TestPublishToWebhook(t *testing.T) {
 	}
 	for _, status = range []int{500, 404, http.StatusFound} {
 		if err := p.Publish(ctx, account, "arn:aureole:webhook:::hook", nil); err == nil {
-			t.Errorf("no failure of %d", status)
+			t.Errorf("Publish succeeded on status %d, want an error", status)
 		}
 	}
 	if len(got) != 4 {
-		t.Errorf("redirects are followed: %q", got)
+		t.Errorf("the webhook received %q, want 4 requests and no followed redirect", got)
 	}
 }
 
@@ -166,7 +166,7 @@ func TestPublishToNATS(t *testing.T) {
 	soon, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	if err := p.Publish(soon, account, "arn:aureole:nats:::bus", []byte("lost")); err == nil {
-		t.Error("no failure without a stream")
+		t.Error("Publish succeeded without a stream, want an error")
 	}
 	js, err := jetstream.New(conn)
 	testutil.Must(t, err)
@@ -179,7 +179,7 @@ func TestPublishToNATS(t *testing.T) {
 	target.Secret = iam.NewSecret("wrong")
 	testutil.Must(t, ts.Put(ctx, target))
 	if err := p.Publish(ctx, account, "arn:aureole:nats:::bus", []byte("x")); err == nil {
-		t.Error("no failure with a wrong password")
+		t.Error("Publish succeeded with a wrong password, want an error")
 	}
 }
 

@@ -32,7 +32,7 @@ type Publisher struct {
 	}
 }
 
-// natsConn is a connection to a NATS server, and the target as it was when the connection was made.
+// natsConn is a connection to a NATS server, and the target as it was when the connection was opened.
 type natsConn struct {
 	target Target
 	conn   *nats.Conn

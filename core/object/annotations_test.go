@@ -91,7 +91,7 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 				t.Errorf("the object changed: %+v", got.Info)
 			}
 			if left := w.collect(0); left == 0 {
-				t.Error("the collector took the blobs of annotations")
+				t.Error("the collector deleted the blobs of annotations")
 			}
 			w.wantAnnotations("bkt", "k", "", want)
 		})
@@ -99,10 +99,10 @@ func TestAnnotationsRoundTrip(t *testing.T) {
 	_, err := w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "k"})
 	testutil.Must(t, err)
 	if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != (object.Usage{}) {
-		t.Errorf("usage %+v %v", u, err)
+		t.Errorf("UsageOf = %+v, %v, want zero", u, err)
 	}
 	if left := w.collect(0); left != 0 {
-		t.Errorf("%d blobs left", left)
+		t.Errorf("%d blobs left, want 0", left)
 	}
 	testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 }
@@ -193,7 +193,7 @@ func TestAnnotationLimitAndPages(t *testing.T) {
 		testutil.Must(t, err)
 		for _, a := range page.Annotations {
 			if a.Name != fmt.Sprintf("n%04d", seen) {
-				t.Fatalf("%s at %d", a.Name, seen)
+				t.Fatalf("listed annotation %s at position %d, want the names in order", a.Name, seen)
 			}
 			seen++
 		}
@@ -203,7 +203,7 @@ func TestAnnotationLimitAndPages(t *testing.T) {
 		in.Token = &page.Next
 	}
 	if seen != 1000 {
-		t.Errorf("%d listed", seen)
+		t.Errorf("listed %d annotations, want 1000", seen)
 	}
 	in.Token = ptr("?")
 	_, err = w.Annotations.ListAnnotations(ctx, alice, in)
@@ -257,7 +257,7 @@ func TestEachVersionHasItsOwnAnnotations(t *testing.T) {
 		t.Errorf("usage = %+v, want zero", u)
 	}
 	if left := w.collect(0); left != 0 {
-		t.Errorf("%d blobs left", left)
+		t.Errorf("%d blobs left, want 0", left)
 	}
 }
 
@@ -281,12 +281,12 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 	testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "sealed", Encryption: methods["SSE-KMS"], ChecksumAlgorithm: checksum.XXHASH3}))
 	testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "without", NoAnnotations: true}))
 	if err := copied(object.CopyInput{Bucket: "plain", Key: "c", Encryption: methods["SSE-C"]}); errs.ReasonOf(err) != object.InvalidRequest {
-		t.Errorf("to SSE-C: %v", err)
+		t.Errorf("copy to SSE-C: got %v, want InvalidRequest", err)
 	}
 	for _, action := range []string{"s3:GetObjectAnnotation", "s3:PutObjectAnnotation"} {
 		w.rules.set(action)
 		if err := copied(object.CopyInput{Bucket: "plain", Key: "denied"}); errs.KindOf(err) != errs.Denied {
-			t.Errorf("without %s: %v", action, err)
+			t.Errorf("copy without permission for %s: got %v, want an error of kind Denied", action, err)
 		}
 		testutil.Must(t, copied(object.CopyInput{Bucket: "plain", Key: "without", NoAnnotations: true}))
 		w.rules.set()
@@ -320,7 +320,7 @@ func TestAnnotationsAreCopiedAndRenamed(t *testing.T) {
 		}
 	}
 	if left := w.collect(0); left != 0 {
-		t.Errorf("%d blobs left", left)
+		t.Errorf("%d blobs left, want 0", left)
 	}
 }
 
@@ -396,7 +396,7 @@ func TestAnnotationsExpire(t *testing.T) {
 			t.Errorf("UsageOf after expiration = %+v %v, want zero", u, err)
 		}
 		if left := w.collect(0); left != 0 {
-			t.Errorf("%d blobs left", left)
+			t.Errorf("%d blobs left, want 0", left)
 		}
 
 		notifying, p := notifyWorld(t)
@@ -507,7 +507,7 @@ func TestAnnotationsSurvivePowerCuts(t *testing.T) {
 			}
 			is := func(s state) bool { return got.body == s.body && maps.Equal(got.notes, s.notes) }
 			if !is(was[i]) && !is(would[i]) {
-				t.Errorf("cut %d: %d has neither what was acknowledged nor what was under way", cut, i)
+				t.Errorf("cut %d: %d has neither the acknowledged nor the pending state", cut, i)
 			}
 			count(got.body)
 			for _, payload := range got.notes {

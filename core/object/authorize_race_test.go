@@ -22,13 +22,13 @@ func (l lists) Authorize(ctx context.Context, r iam.Request) error {
 	return l.rules.Authorize(ctx, r)
 }
 
-// meanwhile calls then once, after the next read of an object's row and before the operation continues.
-type meanwhile struct {
+// interleavingStore calls then once, after the next read of an object's row and before the operation continues.
+type interleavingStore struct {
 	kv.Store
 	then *func()
 }
 
-func (m meanwhile) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
+func (m interleavingStore) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, error) {
 	v, err := m.Store.Get(ctx, s, key)
 	if then := *m.then; then != nil && s != kv.Control {
 		*m.then = nil
@@ -41,7 +41,7 @@ func (m meanwhile) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, e
 // authorization. The request must not return the private object.
 func TestAuthorizationCoversTheVersionThatIsReturned(t *testing.T) {
 	var then func()
-	w := newWorld(t, func(c *object.Config) { c.IAM, c.Store = lists{c.IAM.(*rules)}, meanwhile{c.Store, &then} })
+	w := newWorld(t, func(c *object.Config) { c.IAM, c.Store = lists{c.IAM.(*rules)}, interleavingStore{c.Store, &then} })
 	owner := object.ObjectWriter
 	_, err := w.Buckets.CreateBucket(ctx, alice, object.CreateBucketInput{Name: "bkt", Ownership: &owner})
 	testutil.Must(t, err)
@@ -85,7 +85,7 @@ func TestAuthorizationCoversTheVersionThatIsReturned(t *testing.T) {
 		then = func() { put("private") }
 		t.Run(name, func(t *testing.T) { wantErr(t, read(), errs.Denied, "AccessDenied") })
 		if then != nil {
-			t.Errorf("%s read nothing", name)
+			t.Errorf("%s never read the object's row, so the race was not exercised", name)
 		}
 	}
 }

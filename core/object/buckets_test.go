@@ -51,7 +51,7 @@ func TestPublicACLsOfNewBucketsAreBlocked(t *testing.T) {
 	block, err := w.Configs.PublicAccess(ctx, alice, "blocked")
 	testutil.Must(t, err)
 	if block != (bucketconfig.PublicAccessBlock{BlockPublicACLs: true, IgnorePublicACLs: true, BlockPublicPolicy: true, RestrictPublicBuckets: true}) {
-		t.Errorf("block = %+v", block)
+		t.Errorf("public access block = %+v, want all four settings", block)
 	}
 	in.ACL.Canned = "public-read"
 	_, err = w.Buckets.CreateBucket(ctx, alice, in)
@@ -79,7 +79,7 @@ func TestRecreateBucket(t *testing.T) {
 		t.Errorf("list after the second creation: %+v", acl)
 	}
 	if o, err := w.Configs.Ownership(ctx, alice, "again"); err != nil || o != object.ObjectWriter {
-		t.Errorf("ownership %v, %v", o, err)
+		t.Errorf("Ownership = %v, %v, want ObjectWriter", o, err)
 	}
 	_, err = w.Buckets.CreateBucket(ctx, bob, object.CreateBucketInput{Name: "again"})
 	wantErr(t, err, errs.Exists, object.BucketExists)
@@ -147,7 +147,7 @@ func TestDeleteBucketAbortsUploads(t *testing.T) {
 		refs += len(e.Refs)
 	}
 	if refs != 3*4*2 {
-		t.Errorf("%d blobs named to the collector", refs)
+		t.Errorf("%d blobs were enqueued for the collector", refs)
 	}
 	w.bucket("bkt")
 	page, err := w.Uploads.ListUploads(ctx, alice, &object.ListUploadsInput{Bucket: "bkt", Max: 10})
@@ -155,7 +155,7 @@ func TestDeleteBucketAbortsUploads(t *testing.T) {
 		t.Errorf("ListUploads = %+v %v, want no uploads", page, err)
 	}
 	if left := w.collect(0); left != 0 {
-		t.Errorf("%d blobs left", left)
+		t.Errorf("%d blobs left, want 0", left)
 	}
 }
 

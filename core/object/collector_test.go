@@ -24,13 +24,13 @@ func TestCollectorWaitsForReaders(t *testing.T) {
 			w.put("bkt", "key", []byte("new"))
 			time.Sleep(2 * time.Millisecond)
 			if left := w.collect(0); left != n/blobSize {
-				t.Errorf("%d blobs while somebody reads %d", left, n/blobSize)
+				t.Errorf("%d blobs remain during a read, want the %d blobs of the open body", left, n/blobSize)
 			}
 			if got := text(res.Body); got != string(data) {
-				t.Errorf("read %d bytes of %d, or other ones", len(got), n)
+				t.Errorf("read %d bytes, want the %d bytes that were written", len(got), n)
 			}
 			if left := w.collect(0); left != 0 {
-				t.Errorf("%d blobs left", left)
+				t.Errorf("%d blobs left, want 0", left)
 			}
 		}
 	})
@@ -79,7 +79,7 @@ func TestCollectorWaitsForWriters(t *testing.T) {
 			}()
 			<-reached
 			if left := w.collect(0); left == 0 {
-				t.Error("the pieces of an upload under way were collected")
+				t.Error("the blobs of an upload in progress were collected")
 			}
 			close(g.goOn)
 			testutil.Must(t, <-done)
@@ -105,16 +105,16 @@ func TestGracePeriodKeepsBlobs(t *testing.T) {
 		entries, err := w.Collector.Due(ctx, time.Now(), 10)
 		testutil.Must(t, err)
 		if len(entries) != 0 {
-			t.Errorf("due at once: %v", entries)
+			t.Errorf("entries due within the grace period = %v, want none", entries)
 		}
 		entries, err = w.Collector.Due(ctx, time.Now().Add(2*time.Hour), 10)
 		testutil.Must(t, err)
 		if len(entries) != 1 || len(entries[0].Refs) != 3 {
-			t.Errorf("due: %v", entries)
+			t.Errorf("entries due after the grace period = %v, want 1 entry with 3 blobs", entries)
 		}
 		live, err := w.Collector.Live(ctx, backRefOf(t, w, entries[0].Refs[0]), entries[0].Refs[0])
 		if err != nil || !live {
-			t.Errorf("disowned at first sight: %v %v", live, err)
+			t.Errorf("a blob was reported as an orphan on the first check: %v %v", live, err)
 		}
 	})
 }

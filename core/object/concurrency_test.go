@@ -45,7 +45,7 @@ func TestOnlyOneConditionalCreateSucceeds(t *testing.T) {
 			}
 		})
 		if won.Load() != 1 {
-			t.Fatalf("%d creators won", won.Load())
+			t.Fatalf("%d conditional creates succeeded, want 1", won.Load())
 		}
 	}
 }
@@ -111,7 +111,7 @@ func TestConcurrentWritesOfOneKeySucceed(t *testing.T) {
 	u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 	testutil.Must(t, err)
 	if u.Objects != 96+1 { // 96 versions and one null version
-		t.Errorf("usage %+v", u)
+		t.Errorf("usage %+v, want 97 objects", u)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestDeleteBucketAndPutNeverBothSucceed(t *testing.T) {
 		testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, name))
 	}
 	if left := w.collect(0); left != 0 {
-		t.Errorf("%d blobs left", left)
+		t.Errorf("%d blobs left, want 0", left)
 	}
 }
 
@@ -203,7 +203,7 @@ func TestCompletionIgnoresConcurrentParts(t *testing.T) {
 	use, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 	testutil.Must(t, err)
 	if left := w.collect(0); int64(left) != use.Objects || use.Uploads != 0 || use.UploadBytes != 0 {
-		t.Errorf("%d blobs left for %+v", left, use)
+		t.Errorf("%d blobs left for %+v, want one blob per object and no uploads", left, use)
 	}
 }
 
@@ -259,7 +259,7 @@ func TestReadersSeeWholeVersions(t *testing.T) {
 				return
 			}
 			if etagOf(data) != res.ETag {
-				t.Error("the body is not the version's")
+				t.Error("the body does not belong to the returned version")
 				return
 			}
 		}
@@ -272,7 +272,7 @@ func TestConcurrentCreateBucketSucceedsOnce(t *testing.T) {
 	w := newWorld(t, outside, jitter)
 	for round := range 10 {
 		name := fmt.Sprint("bucket-", round)
-		var made atomic.Int32
+		var created atomic.Int32
 		together(6, func(i int) {
 			who := alice
 			if i%2 == 1 {
@@ -280,13 +280,13 @@ func TestConcurrentCreateBucketSucceedsOnce(t *testing.T) {
 			}
 			_, err := w.Buckets.CreateBucket(ctx, who, object.CreateBucketInput{Name: name})
 			if err == nil {
-				made.Add(1)
+				created.Add(1)
 			} else if r := errs.ReasonOf(err); r != object.BucketExists && r != object.BucketOwned {
 				t.Error(err)
 			}
 		})
-		if made.Load() != 1 {
-			t.Errorf("made %d times", made.Load())
+		if created.Load() != 1 {
+			t.Errorf("CreateBucket succeeded %d times, want once", created.Load())
 		}
 	}
 	n := 0
@@ -300,6 +300,6 @@ func TestConcurrentCreateBucketSucceedsOnce(t *testing.T) {
 		n += len(page.Buckets)
 	}
 	if n != 10 {
-		t.Errorf("%d buckets listed", n)
+		t.Errorf("%d buckets listed, want 10", n)
 	}
 }

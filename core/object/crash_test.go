@@ -58,7 +58,7 @@ func powerCuts(t *testing.T, method object.EncryptionMethod) {
 	close(stop)
 	wg.Wait()
 	if n := c.ops.Load(); n < 100 {
-		t.Errorf("only %d operations", n)
+		t.Errorf("only %d operations ran, want at least 100", n)
 	}
 }
 
@@ -188,7 +188,7 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 			key := fmt.Sprintf("w%d/%d", id, n)
 			data, res, err := w.get("bkt", key, "")
 			if err != nil && errs.ReasonOf(err) != object.NoSuchKey {
-				t.Errorf("cut %d: %s: %v", i, key, err)
+				t.Errorf("after power cut %d: Get(%s) = %v, want success or NoSuchKey", i, key, err)
 				continue
 			}
 			var got *mversion
@@ -205,7 +205,7 @@ func (c *crashRun) check(i int, fs *vfs.MemFS, states []writerState) {
 					got.blobs = p.then.blobs
 				}
 			} else {
-				t.Errorf("cut %d: %s is neither what was acknowledged nor what was under way", i, key)
+				t.Errorf("cut %d: %s has neither the acknowledged nor the pending state", i, key)
 			}
 		}
 	}
@@ -305,7 +305,7 @@ func TestBucketsAreAtomicAcrossPowerCuts(t *testing.T) {
 			name := fmt.Sprint("bucket-", i)
 			_, err := after.Buckets.HeadBucket(ctx, alice, name)
 			if (err == nil) != listed[name] {
-				t.Errorf("%s: head says %v, listed %v", name, err, listed[name])
+				t.Errorf("bucket %s: HeadBucket = %v but listed = %v, want them to agree", name, err, listed[name])
 			}
 			if err == nil {
 				testutil.Must(t, after.Buckets.DeleteBucket(ctx, alice, name))

@@ -90,7 +90,7 @@ func (s *BucketService) createBucket(ctx context.Context, who *iam.Principal, in
 		var id [8]byte
 		rand.Read(id[:]) // never returns an error
 		rec.ID = binary.BigEndian.Uint64(id[:])
-		err := s.makeBucket(ctx, in.Name, rec, in.ObjectLock, docs)
+		err := s.commitNewBucket(ctx, in.Name, rec, in.ObjectLock, docs)
 		if errors.Is(err, errTaken) {
 			continue
 		}
@@ -248,10 +248,10 @@ func (s *BucketService) nameFree(ctx context.Context, who *iam.Principal, name s
 		"The bucket namespace is shared by all users of the system. Please select a different name and try again.").On(name)
 }
 
-// makeBucket creates a bucket in three commits: the intent, the bucket state in the bucket's own shard, and the name. The
+// commitNewBucket creates a bucket in three commits: the intent, the bucket state in the bucket's own shard, and the name. The
 // bucket exists only after the last one. After a failure the earlier commits are undone, here or when the server starts
 // again.
-func (s *BucketService) makeBucket(ctx context.Context, name string, rec rows.Bucket, lock bool, docs map[BucketConfig][]byte) error {
+func (s *BucketService) commitNewBucket(ctx context.Context, name string, rec rows.Bucket, lock bool, docs map[BucketConfig][]byte) error {
 	in := rows.Intent{Kind: intentCreate, Bucket: rec, Started: rec.Created}
 	var b kv.Batch
 	b.IfAbsent(rows.NameKey(name))
@@ -271,7 +271,7 @@ func (s *BucketService) makeBucket(ctx context.Context, name string, rec rows.Bu
 	if err != nil {
 		// Undo it even if ctx has ended. What cannot be undone now is undone by the next attempt or at the next start.
 		if rerr := s.resolveIntent(context.WithoutCancel(ctx), name, kv.Value{Data: data, Revision: res.Index}); rerr != nil {
-			s.log.Warn("taking back the creation of a bucket", "bucket", name, "err", rerr)
+			s.log.Warn("undoing the creation of a bucket", "bucket", name, "err", rerr)
 		}
 	}
 	return err

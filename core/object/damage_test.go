@@ -20,25 +20,25 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// full returns ENOSPC for all writes while it is on.
-type full struct {
+// fullDisk returns ENOSPC for all writes while it is on.
+type fullDisk struct {
 	on   atomic.Bool
 	path string
 }
 
-func (f *full) MaybeError(op errorfs.Op) error {
+func (f *fullDisk) MaybeError(op errorfs.Op) error {
 	if f.on.Load() && op.Kind.ReadOrWrite() == errorfs.OpIsWrite && strings.Contains(op.Path, f.path) {
 		return syscall.ENOSPC
 	}
 	return nil
 }
 
-func (f *full) String() string { return "(full)" }
+func (f *fullDisk) String() string { return "(full)" }
 
 // TestFullDeviceRefusesOnlyWrites checks that a write to a full device returns an error and leaves no data, while reads and deletes
 // still work.
 func TestFullDeviceRefusesOnlyWrites(t *testing.T) {
-	f := &full{path: "segments"}
+	f := &fullDisk{path: "segments"}
 	w := openWorld(t, errorfs.Wrap(vfs.NewMem(), f), smallBlobs)
 	defer w.close()
 	w.bucket("bkt")
@@ -80,7 +80,7 @@ func TestMissingBlobIsReportedAsDamage(t *testing.T) {
 		}
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: key, Bucket: "bkt", Key: "copy"})
 		if errs.KindOf(err) != errs.Corrupt {
-			t.Errorf("copy of %s: %v", key, err)
+			t.Errorf("copy of %s: %v, want an error of kind Corrupt", key, err)
 		}
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: key})
 		testutil.Must(t, err)
@@ -110,15 +110,15 @@ func TestNewerSchemaIsRefused(t *testing.T) {
 				testutil.Must(t, err)
 				_, _, err = w.get("bkt", "key", "")
 				if errs.KindOf(err) != errs.Corrupt || !strings.Contains(err.Error(), "newer") {
-					t.Errorf("read of %s: %v", b.ID, err)
+					t.Errorf("read of %s: %v, want an error of kind Corrupt that names the newer schema", b.ID, err)
 				}
 				_, err = w.List(ctx, alice, &object.ListInput{Bucket: "bkt", MaxKeys: 5})
 				if errs.KindOf(err) != errs.Corrupt {
-					t.Errorf("listing: %v", err)
+					t.Errorf("listing: %v, want an error of kind Corrupt", err)
 				}
 				_, err = w.tryPut("bkt", "key", nil, object.WriteConditions{})
 				if errs.KindOf(err) != errs.Corrupt {
-					t.Errorf("overwriting: %v", err)
+					t.Errorf("overwriting: %v, want an error of kind Corrupt", err)
 				}
 			}()
 		}
@@ -148,13 +148,13 @@ func TestFailedUploadsLeaveNothing(t *testing.T) {
 	} {
 		in.Bucket, in.Key = "bkt", "key/"+name
 		if _, err := w.Put(ctx, alice, in); err == nil {
-			t.Errorf("%s: put succeeded", name)
+			t.Errorf("%s: put succeeded, want an error", name)
 		}
 		if name != "condition" && in.Size > 0 {
 			_, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "bkt", Key: "mp", UploadID: id, PartNumber: 1,
 				Body: io.MultiReader(bytes.NewReader(data[:2*blobSize+1]), iotest.ErrReader(errReader)), Size: 5 * blobSize})
 			if err == nil {
-				t.Errorf("%s: part succeeded", name)
+				t.Errorf("%s: part succeeded, want an error", name)
 			}
 		}
 	}

@@ -52,7 +52,7 @@ func TestDefaultStorageClass(t *testing.T) {
 			want = "STANDARD"
 		}
 		if e.StorageClass != want {
-			t.Errorf("%s is %s", e.Key, e.StorageClass)
+			t.Errorf("storage class of %s = %s, want %s", e.Key, e.StorageClass, want)
 		}
 	}
 	for _, class := range []string{"", "GLACIER", "STANDARD_IA", "x"} {

@@ -42,7 +42,7 @@ func (s *BucketService) deleteBucket(ctx context.Context, who *iam.Principal, na
 	ctx = context.WithoutCancel(ctx)
 	if err := s.removeBucketState(ctx, b, intent.Revision); err != nil {
 		if rerr := s.resolveIntent(ctx, name, intent); rerr != nil {
-			s.log.Warn("taking back the deletion of a bucket", "bucket", name, "err", rerr)
+			s.log.Warn("undoing the deletion of a bucket", "bucket", name, "err", rerr)
 		}
 		return err
 	}

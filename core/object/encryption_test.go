@@ -51,7 +51,7 @@ func TestEncryptedBodiesRoundTrip(t *testing.T) {
 						put, err := w.Put(ctx, alice, in)
 						testutil.Must(t, err)
 						if put.Encryption.Method != enc.Method || put.Size != int64(size) {
-							t.Errorf("put = %+v", put)
+							t.Errorf("put = %+v, want method %v and size %d", put, enc.Method, size)
 						}
 						plain := put.ETag == etagOf(data)
 						if plain != (enc.Method == object.EncryptS3) {
@@ -109,7 +109,7 @@ func TestEncryptedMultipart(t *testing.T) {
 			up, err := w.Uploads.CreateUpload(ctx, alice, &object.CreateUploadInput{Bucket: "bkt", Key: "k", Encryption: enc})
 			testutil.Must(t, err)
 			if up.Encryption.Method != enc.Method {
-				t.Errorf("upload = %+v", up.Encryption)
+				t.Errorf("encryption of the upload = %+v, want method %v", up.Encryption, enc.Method)
 			}
 			var whole []byte
 			complete := &object.CompleteInput{Bucket: "bkt", Key: "k", UploadID: up.UploadID}
@@ -124,7 +124,7 @@ func TestEncryptedMultipart(t *testing.T) {
 			res, err := w.Uploads.CompleteUpload(ctx, alice, complete)
 			testutil.Must(t, err)
 			if res.Encryption.Method != enc.Method {
-				t.Errorf("completed = %+v", res.Encryption)
+				t.Errorf("encryption of the completed object = %+v, want method %v", res.Encryption, enc.Method)
 			}
 			readRanges(t, w, &object.GetInput{Bucket: "bkt", Key: "k", Customer: enc.Customer}, whole)
 			part, err := w.Get(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "k", PartNumber: 7, Customer: enc.Customer})
@@ -133,7 +133,7 @@ func TestEncryptedMultipart(t *testing.T) {
 			testutil.Must(t, err)
 			testutil.Must(t, part.Body.Close())
 			if !bytes.Equal(got, body(2, 65521)) {
-				t.Error("the third part reads otherwise")
+				t.Error("the third part differs from what was uploaded")
 			}
 			// The copy is encrypted with a new data key, or not at all.
 			_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "k", SrcCustomer: enc.Customer, Bucket: "bkt", Key: "copy"})
@@ -174,14 +174,14 @@ func find(t *testing.T, fs vfs.FS, dir string, needle []byte) bool {
 	return false
 }
 
-// draws records the random bytes that are read for keys.
-type draws struct {
+// keyRecorder records the random bytes that are read for keys.
+type keyRecorder struct {
 	io.Reader
 	mu   sync.Mutex
 	keys [][]byte
 }
 
-func (d *draws) Read(p []byte) (int, error) {
+func (d *keyRecorder) Read(p []byte) (int, error) {
 	n, err := d.Reader.Read(p)
 	if n == len(object.CustomerKey{}) { // all keys have this size; nonces are shorter
 		d.mu.Lock()
@@ -195,7 +195,7 @@ func (d *draws) Read(p []byte) (int, error) {
 // encrypted objects in all possible ways, and also checks after garbage collection and after a restart.
 func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 	random := rand.Reader
-	drawn := &draws{Reader: random}
+	drawn := &keyRecorder{Reader: random}
 	rand.Reader = drawn
 	defer func() { rand.Reader = random }()
 	fs := vfs.NewMem()
@@ -234,12 +234,12 @@ func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 			testutil.Must(t, err)
 		}
 	}
-	made := 0
+	created := 0
 	for name, enc := range methods {
 		if enc.Customer != nil {
 			enc.Customer = &key
 		} else {
-			made += 8 // at least one key for each body
+			created += 8 // at least one key for each body
 		}
 		put("bkt", name+"-small", enc, secret(100))
 		put("bkt", name+"-large", enc, secret(200_000))
@@ -256,7 +256,7 @@ func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 		plain := append(needle(), body(1, size)...)
 		put("bkt", "plain", object.Encryption{}, plain)
 		if !find(t, fs, "", plain[:24]) {
-			t.Fatal("the search does not even find what is stored in the clear")
+			t.Fatal("the search does not find a body that is stored in plaintext")
 		}
 	}
 
@@ -269,12 +269,12 @@ func TestFilesContainNoPlaintextOrKeys(t *testing.T) {
 		}
 		drawn.mu.Lock()
 		defer drawn.mu.Unlock()
-		if len(drawn.keys) < made {
-			t.Errorf("%s: %d keys for %d bodies", when, len(drawn.keys), made)
+		if len(drawn.keys) < created {
+			t.Errorf("%s: %d keys for %d bodies, want at least one key per body", when, len(drawn.keys), created)
 		}
 		for i, k := range drawn.keys {
 			if find(t, fs, "", k) {
-				t.Errorf("%s: key %d of the server's is in the files", when, i)
+				t.Errorf("%s: server key %d is in the files", when, i)
 			}
 		}
 		for what, v := range map[string]string{"key": string(key[:]), "key in hex": hex.EncodeToString(key[:]),
@@ -329,7 +329,7 @@ func TestEncryptedObjectsSurviveRotationAndRestart(t *testing.T) {
 	_, err = w.Get(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "1 0"})
 	reason(t, err, kms.Disabled)
 	if _, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "1 0"}); err != nil {
-		t.Errorf("head: %v", err)
+		t.Errorf("head: %v, want success", err)
 	}
 }
 
@@ -403,16 +403,16 @@ func TestBucketEncryption(t *testing.T) {
 	on := object.BucketEncryption{Method: object.EncryptKMS, BucketKey: true, BlockCustomer: true}
 	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", on))
 	if got, err := w.Configs.BucketEncryption(ctx, alice, "bkt"); err != nil || got != on {
-		t.Errorf("configuration = %+v, %v", got, err)
+		t.Errorf("configuration = %+v, %v, want %+v", got, err, on)
 	}
 	res := w.put("bkt", "k", body(1, 10))
 	if res.Encryption.Method != object.EncryptKMS || !res.Encryption.BucketKey || res.Encryption.KeyID == "" {
-		t.Errorf("put = %+v", res.Encryption)
+		t.Errorf("put = %+v, want SSE-KMS with a bucket key and a key ID", res.Encryption)
 	}
 	head, err := w.Head(ctx, alice, &object.GetInput{Bucket: "bkt", Key: "k"})
 	testutil.Must(t, err)
 	if head.Encryption != res.Encryption {
-		t.Errorf("head = %+v, put %+v", head.Encryption, res.Encryption)
+		t.Errorf("encryption in Head = %+v, want %+v as in Put", head.Encryption, res.Encryption)
 	}
 	_, err = w.Put(ctx, alice, &object.PutInput{Bucket: "bkt", Key: "c", Body: bytes.NewReader(nil), Encryption: methods["SSE-C"]})
 	reason(t, err, object.AccessDenied)
@@ -432,15 +432,15 @@ func TestBucketEncryption(t *testing.T) {
 	// The versioning state is stored in the same row.
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
 	if got, err := w.Configs.BucketEncryption(ctx, alice, "bkt"); err != nil || got != on {
-		t.Errorf("after versioning: %+v, %v", got, err)
+		t.Errorf("default encryption after versioning was enabled = %+v, %v, want %+v", got, err, on)
 	}
 	testutil.Must(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", object.BucketEncryption{}))
 	if v, err := w.Configs.BucketVersioning(ctx, alice, "bkt"); err != nil || v != object.VersioningEnabled {
-		t.Errorf("versioning = %v, %v", v, err)
+		t.Errorf("versioning = %v, %v, want enabled", v, err)
 	}
 	res = w.put("bkt", "k", body(1, 10))
 	if res.Encryption != (object.EncryptionInfo{}) {
-		t.Errorf("put without default = %+v", res.Encryption)
+		t.Errorf("put without default = %+v, want no encryption", res.Encryption)
 	}
 	w.rules.set("s3:PutEncryptionConfiguration", "s3:GetEncryptionConfiguration", "kms:GenerateDataKey")
 	reason(t, w.Configs.PutBucketEncryption(ctx, alice, "bkt", on), object.AccessDenied)

@@ -80,7 +80,7 @@ func (s *UploadService) readPart(ctx context.Context, who *iam.Principal, b *buc
 		if err := s.access.allow(ctx, who, actGetIncompleteUpload, b, in.Key); err != nil {
 			return nil, err
 		}
-		p, err = s.index.partUnderWay(ctx, b, in, u)
+		p, err = s.index.pendingPart(ctx, b, in, u)
 	case errs.ReasonOf(err) == NoSuchUpload:
 		p, err = s.partOfObject(ctx, who, b, in, err)
 	}

@@ -46,12 +46,12 @@ func TestGetPart(t *testing.T) {
 				got, res, err := read(object.GetPartInput{UploadID: id, PartNumber: 1})
 				testutil.Must(t, err)
 				if got != string(one) || res.ETag != parts[0].ETag || res.Completed != completed || res.Encryption.Method != enc.Method || res.Size != int64(len(one)) {
-					t.Errorf("completed %t: %d bytes, %+v", completed, len(got), res)
+					t.Errorf("GetPart (completed: %t) = %d bytes, %+v, want the first part with its ETag, size and encryption", completed, len(got), res)
 				}
 				got, res, err = read(object.GetPartInput{UploadID: id, PartNumber: 1, Range: object.Range{Kind: object.RangeFromTo, First: blobSize - 1, Last: 3 * blobSize}})
 				testutil.Must(t, err)
 				if got != string(one[blobSize-1:3*blobSize+1]) || !res.Partial || res.Checksums != nil {
-					t.Errorf("range, completed %t: %d bytes, %+v", completed, len(got), res)
+					t.Errorf("GetPart of a range (completed: %t) = %d bytes, %+v, want the range without checksums", completed, len(got), res)
 				}
 				_, _, err = read(object.GetPartInput{UploadID: id, PartNumber: 3})
 				wantErr(t, err, errs.NotFound, object.NoSuchPart)

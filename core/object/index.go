@@ -252,8 +252,8 @@ func (ix *index) uploadParts(
 	return parts, epoch.Revision, err
 }
 
-// partUnderWay returns a part of an upload that is not completed.
-func (ix *index) partUnderWay(ctx context.Context, b *bucket, in *GetPartInput, u *upload) (*uploadedPart, error) {
+// pendingPart returns a part of an upload that is not completed.
+func (ix *index) pendingPart(ctx context.Context, b *bucket, in *GetPartInput, u *upload) (*uploadedPart, error) {
 	v, err := ix.kv.Get(ctx, b.shards.Of(in.Key), rows.PartKey(b.ID, in.Key, u.id, in.PartNumber))
 	if errors.Is(err, kv.ErrNotFound) {
 		return nil, noSuchPart(in)

@@ -11,15 +11,15 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 )
 
-// halting is a body that reports when half of it was read, and then blocks.
-type halting struct {
+// blockingReader is a body that reports when half of it was read, and then blocks.
+type blockingReader struct {
 	io.Reader
 	reached *sync.WaitGroup
 	goOn    chan struct{}
 	once    sync.Once
 }
 
-func (h *halting) Read(p []byte) (int, error) {
+func (h *blockingReader) Read(p []byte) (int, error) {
 	h.once.Do(func() { h.reached.Done(); <-h.goOn })
 	return h.Reader.Read(p)
 }
@@ -38,12 +38,12 @@ func TestSlowUploadsRunConcurrentlyUpToALimit(t *testing.T) {
 		work.Go(func() {
 			data := body(k, size)
 			in := &object.PutInput{Bucket: "bkt", Key: fmt.Sprint(k), Size: size,
-				Body: io.MultiReader(bytes.NewReader(data[:size/2]), &halting{Reader: bytes.NewReader(data[size/2:]), reached: &reached, goOn: goOn})}
+				Body: io.MultiReader(bytes.NewReader(data[:size/2]), &blockingReader{Reader: bytes.NewReader(data[size/2:]), reached: &reached, goOn: goOn})}
 			if k%2 == 0 {
 				in.Size = -1
 			}
 			if _, err := w.Put(ctx, alice, in); err != nil {
-				t.Errorf("body %d: %v", k, err)
+				t.Errorf("Put of body %d: %v", k, err)
 			}
 		})
 	}
@@ -70,7 +70,7 @@ func TestETagsOfConcurrentUploads(t *testing.T) {
 			data := body(i, []int{20_000, 100_000, 300_000, 1300_000}[i%4]+i)
 			short := &object.PutInput{Bucket: "bucket", Key: "short", Body: bytes.NewReader(data), Size: int64(len(data)) + 1}
 			if _, err := w.Put(ctx, alice, short); errs.ReasonOf(err) != object.IncompleteBody {
-				t.Errorf("a short body: %v", err)
+				t.Errorf("a short body: %v, want IncompleteBody", err)
 			}
 			if res, err := w.tryPut("bucket", fmt.Sprint(i), data, object.WriteConditions{}); err != nil || res.ETag != etagOf(data) {
 				t.Errorf("%d bytes: %+v, %v; want the ETag %s", len(data), res, err, etagOf(data))

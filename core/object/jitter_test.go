@@ -81,18 +81,18 @@ func TestUnknownCommitOutcomeLosesNoData(t *testing.T) {
 			t.Fatalf("put %d succeeded, but is not there: %v", i, gerr)
 		case err == nil:
 		case errs.KindOf(err) != errs.Unavailable:
-			t.Fatalf("put %d: %v", i, err)
+			t.Fatalf("put %d: %v, want success or an error of kind Unavailable", i, err)
 		case string(got) != string(before) || (gerr == nil) != (berr == nil):
 			t.Fatalf("put %d failed, but changed the object", i)
 		}
 	}
 	if outcomes[true] < 50 || outcomes[false] < 5 {
-		t.Errorf("outcomes %v", outcomes)
+		t.Errorf("outcomes %v, want at least 50 for true and 5 for false", outcomes)
 	}
 	w.collect(0)
 	for i := 143; i < 150; i++ {
 		if _, _, err := w.get("bkt", fmt.Sprint("k", i%7), ""); err != nil {
-			t.Errorf("after collection: %v", err)
+			t.Errorf("Get after collection: %v", err)
 		}
 	}
 }

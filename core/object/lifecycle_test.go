@@ -105,7 +105,7 @@ func TestLifecycleExpiresOnlyMatchingObjects(t *testing.T) {
 		}
 		wantList(t, w.versionsOf("bkt"), "b/edge latest", "c/other latest", "c/plain latest", "keep latest")
 		if r := w.pass(); r.Expired != 0 {
-			t.Errorf("again: %+v", r)
+			t.Errorf("second lifecycle pass = %+v, want nothing expired", r)
 		}
 	})
 }
@@ -132,7 +132,7 @@ func TestLifecycleExpiresNoncurrentVersions(t *testing.T) {
 		}
 		wantList(t, w.versionsOf("bkt"))
 		if left := w.collect(time.Hour); left != 0 {
-			t.Errorf("%d blobs left", left)
+			t.Errorf("%d blobs left, want 0", left)
 		}
 		u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 		testutil.Must(t, err)
@@ -201,7 +201,7 @@ func TestLifecycleAbortsIncompleteUploads(t *testing.T) {
 			t.Errorf("remaining uploads = %+v, want only b/1", page.Uploads)
 		}
 		if left := w.collect(time.Hour); left != 1 {
-			t.Errorf("%d blobs left", left)
+			t.Errorf("%d blobs left, want 1", left)
 		}
 	})
 }
@@ -238,7 +238,7 @@ func TestLifecycleTransitions(t *testing.T) {
 		wantList(t, classes(), "large GLACIER_IR", "large DEEP_ARCHIVE", "small INTELLIGENT_TIERING")
 		w.wantBody("bkt", "large", "", make([]byte, 200<<10))
 		if r := w.pass(); r.Transitioned != 0 {
-			t.Errorf("again: %+v", r)
+			t.Errorf("repeated lifecycle pass = %+v, want no transitions", r)
 		}
 	})
 }
@@ -282,7 +282,7 @@ func TestLifecycleKeepsObjectsChangedDuringAPass(t *testing.T) {
 	close(stop)
 	passes.Wait()
 	if n := len(w.versionsOf("bkt")); n != 20 {
-		t.Errorf("%d objects", n)
+		t.Errorf("%d objects remain, want 20", n)
 	}
 }
 
@@ -322,7 +322,7 @@ func TestLifecyclePassSurvivesRestart(t *testing.T) {
 	}
 	testutil.Must(t, w.Configs.DeleteBucketConfig(ctx, alice, "bkt", object.ConfigLifecycle))
 	if r := w.pass(); r.Buckets != 0 {
-		t.Errorf("without rules: %+v", r)
+		t.Errorf("lifecycle pass without rules = %+v, want no buckets", r)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// leastCachedPrefixes is the minimum number of common prefixes that makes a page worth caching.
-const leastCachedPrefixes = 32
+// minCachedPrefixes is the minimum number of common prefixes that makes a page worth caching.
+const minCachedPrefixes = 32
 
 // prefixPages caches the most recent pages that had only common prefixes. Each common prefix costs a seek in the store,
 // and file browsers and query engines list the same directories repeatedly. A page is valid until the next commit in
@@ -43,7 +43,7 @@ func (c *prefixPages) get(q pageQuery) *ListPage {
 }
 
 func (c *prefixPages) add(q pageQuery, page *ListPage) {
-	if len(page.Entries) > 0 || len(page.CommonPrefixes) < leastCachedPrefixes {
+	if len(page.Entries) > 0 || len(page.CommonPrefixes) < minCachedPrefixes {
 		return
 	}
 	q.prefix, q.delimiter, q.after = strings.Clone(q.prefix), strings.Clone(q.delimiter), strings.Clone(q.after) // of a request's buffer

@@ -24,7 +24,7 @@ func TestListPagesShareNoMemory(t *testing.T) {
 		for i, e := range p.Entries {
 			n := i*3 + prefix
 			if e.Key != fmt.Sprintf("p%d/%04d", prefix, n) || e.Size != int64(n%5) || e.ETag != etagOf(body(n, n%5)) || e.Owner.CanonicalID != alice.CanonicalID {
-				t.Fatalf("entry %d of prefix %d: %+v", i, prefix, e)
+				t.Fatalf("entry %d of prefix %d: %+v, want the key, size, ETag and owner that were put", i, prefix, e)
 			}
 		}
 	}

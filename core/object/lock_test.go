@@ -291,12 +291,12 @@ func TestLockPermissionsAndRestart(t *testing.T) {
 	} {
 		w.rules.set(c.action)
 		if err := c.do(); errs.KindOf(err) != errs.Denied {
-			t.Errorf("without %s: %v", c.action, err)
+			t.Errorf("without permission for %s: got %v, want an error of kind Denied", c.action, err)
 		}
 	}
 	w.rules.set("s3:GetObjectRetention", "s3:GetObjectLegalHold")
 	if res := w.wantBody("lck", "key", v, []byte("data")); res.Lock != (object.ObjectLock{}) {
-		t.Errorf("shown to one who may not see it: %+v", res.Lock)
+		t.Errorf("the lock is shown to a caller without permission: %+v", res.Lock)
 	}
 	w.close()
 	w = openWorld(t, fs)

@@ -80,7 +80,7 @@ func (s *ConfigService) putLoggingConfig(ctx context.Context, who iam.Principal,
 	}
 	if s.dialect.LoggingByPolicy {
 		l.Source = LogSource{Bucket: b.Name, Owner: b.Owner}
-		if !target.policyTakesLogs(l) {
+		if !target.policyAcceptsLogs(l) {
 			return errs.New(errs.Denied, AccessDenied, "Access Denied").On(l.Target)
 		}
 	} else if target.Owner.AccountID != b.Owner.AccountID {
@@ -134,9 +134,9 @@ func (s *Service) deliverLog(ctx context.Context, l *Logging, key string, record
 	if err != nil {
 		return err
 	}
-	takes := b.Owner.AccountID == l.Source.Owner.AccountID && b.takesLogs(&l.Source, key)
+	takes := b.Owner.AccountID == l.Source.Owner.AccountID && b.acceptsLogs(&l.Source, key)
 	if s.dialect.LoggingByPolicy {
-		takes = b.policyTakesLogs(l)
+		takes = b.policyAcceptsLogs(l)
 	}
 	if !takes {
 		return errs.New(errs.Denied, AccessDenied, "Neither policy nor access control list of the target lets logs be delivered").On(l.Target)
@@ -157,8 +157,8 @@ func (b *bucket) plain(source string) bool {
 	return b.Name != source && b.Encryption.Method == EncryptNone && b.settings.logging == nil && !b.settings.requester
 }
 
-// takesLogs reports whether the logging service may write an object with a key that has logs of source.
-func (b *bucket) takesLogs(source *LogSource, key string) bool {
+// acceptsLogs reports whether the logging service may write an object with a key that has logs of source.
+func (b *bucket) acceptsLogs(source *LogSource, key string) bool {
 	st := b.settings
 	granted := false
 	if st.ownership.aclsEnabled() {
@@ -169,8 +169,8 @@ func (b *bucket) takesLogs(source *LogSource, key string) bool {
 	return b.decideLogs(source.Bucket, source.Owner.AccountID, key, granted, false)
 }
 
-// policyTakesLogs is takesLogs for the dialect in which only the policy decides, and is asked about the prefix.
-func (b *bucket) policyTakesLogs(l *Logging) bool {
+// policyAcceptsLogs is acceptsLogs for the dialect in which only the policy decides, and is asked about the prefix.
+func (b *bucket) policyAcceptsLogs(l *Logging) bool {
 	return b.decideLogs(l.Source.Bucket, l.Source.Owner.CanonicalID, l.Prefix, false, true)
 }
 

@@ -34,7 +34,7 @@ func TestListingFailsAsUnavailableWhenItsViewIsLost(t *testing.T) {
 				break
 			}
 			if errs.KindOf(err) != errs.Unavailable {
-				t.Errorf("%s, after %d reads: %v", name, reads, err)
+				t.Errorf("%s, after %d reads: %v, want an error of kind Unavailable", name, reads, err)
 			}
 		}
 	}

@@ -268,12 +268,12 @@ func (p *program) getRange(key, version string, v *mversion) {
 	r := object.Range{Kind: object.RangeFromTo, First: int64(a), Last: int64(b)}
 	got, res, err := p.w.getIn(&object.GetInput{Bucket: "bkt", Key: key, VersionID: version, Range: r})
 	if err != nil || !bytes.Equal(got, v.data[a:b+1]) || res.Offset != int64(a) || res.ETag != v.etag {
-		p.t.Errorf("%s range %d to %d: %d bytes, %v", p.last, a, b, len(got), err)
+		p.t.Errorf("%s range %d to %d: %d bytes, %v, want the model's bytes, offset and ETag", p.last, a, b, len(got), err)
 	}
 	for n, want := range v.parts {
 		got, res, err := p.w.getIn(&object.GetInput{Bucket: "bkt", Key: key, VersionID: version, PartNumber: n})
 		if err != nil || !bytes.Equal(got, want) || res.PartsCount != len(v.parts) {
-			p.t.Errorf("%s part %d: %d bytes, %v", p.last, n, len(got), err)
+			p.t.Errorf("%s part %d: %d bytes, %v, want the model's bytes and part count", p.last, n, len(got), err)
 		}
 	}
 }
@@ -665,7 +665,7 @@ func (p *program) verify() {
 		parts, err := p.w.Uploads.ListParts(ctx, alice, &object.ListPartsInput{Bucket: "bkt", Key: u.Key, UploadID: u.UploadID, Max: 1000})
 		testutil.Must(p.t, err)
 		if len(parts.Parts) != len(p.m.uploads[u.UploadID].parts) {
-			p.t.Errorf("verify: parts %+v", parts.Parts)
+			p.t.Errorf("listed parts = %+v, want as many as the model has", parts.Parts)
 		}
 	}
 	if u, err := p.w.Quotas.UsageOf(ctx, alice, "bkt"); err != nil || u != p.m.usage() {

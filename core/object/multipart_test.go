@@ -115,7 +115,7 @@ func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 	}
 	again, err := complete(func(*object.CompleteInput) {})
 	if err != nil || again.ETag != res.ETag || !again.LastModified.Equal(res.LastModified) {
-		t.Errorf("sent again: %+v %v", again, err)
+		t.Errorf("repeated CompleteUpload = %+v, %v, want the first result", again, err)
 	}
 	_, err = complete(func(in *object.CompleteInput) { in.Parts = in.Parts[:1] })
 	wantErr(t, err, errs.NotFound, object.NoSuchUpload)
@@ -124,7 +124,7 @@ func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 		data, res, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: n})
 		testutil.Must(t, err)
 		if etagOf(data) != bare(list, n) || !res.Partial || res.PartsCount != 3 || len(res.Checksums) != 0 {
-			t.Errorf("part %d: %d bytes %+v", n, len(data), res)
+			t.Errorf("part %d: %d bytes %+v, want the part's bytes, a count of 3 parts and no checksums", n, len(data), res)
 		}
 	}
 	_, _, err = w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: 7})
@@ -132,7 +132,7 @@ func TestMultipartUploadWithAmazonPartSizes(t *testing.T) {
 	off := int64(object.MinPartSize - 3)
 	data, _, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", Range: object.Range{Kind: object.RangeFromTo, First: off, Last: off + 9}})
 	if err != nil || !bytes.Equal(data, whole[off:off+10]) {
-		t.Errorf("across parts: %v %v", data, err)
+		t.Errorf("Get of a range across parts = %v, %v, want %v", data, err, whole[off:off+10])
 	}
 
 	at, err := w.Attributes(ctx, alice, "bkt", "key", "", 2, 0, nil)
@@ -186,7 +186,7 @@ func TestUploadChecksums(t *testing.T) {
 				res, err := w.part("k", u.UploadID, i+1, data, object.ChecksumSpec{Algorithm: a, Value: sum})
 				testutil.Must(t, err)
 				if len(res.Checksums) != 1 || res.Checksums[0].Value != sum {
-					t.Errorf("%v: part %+v", a, res)
+					t.Errorf("%v: part %+v, want checksum %v", a, res, sum)
 				}
 				raw, _ := checksum.Decode(a, sum)
 				parts = append(parts, checksum.Part{Sum: raw, Size: int64(len(data))})
@@ -210,10 +210,10 @@ func TestUploadChecksums(t *testing.T) {
 				t.Errorf("%v %v: %+v, want %v", a, typ, res.Checksums, v)
 			}
 			if want == checksum.FullObject && v.String() != sumOf(a, string(one)+string(two)) {
-				t.Errorf("%v: combined wrong", a)
+				t.Errorf("%v: the combined checksum differs from the checksum of the whole body", a)
 			}
 			if list := w.list(object.ListInput{Bucket: "bkt", MaxKeys: 1}); list.Entries[0].Checksums[0] != a || list.Entries[0].ChecksumType != want {
-				t.Errorf("listed as %+v", list.Entries[0])
+				t.Errorf("listed as %+v, want algorithm %v and type %v", list.Entries[0], a, want)
 			}
 		}
 	}
@@ -260,7 +260,7 @@ func TestUploadParts(t *testing.T) {
 	testutil.Must(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id))
 	wantErr(t, w.Uploads.AbortUpload(ctx, alice, "bkt", "key", id), errs.NotFound, object.NoSuchUpload)
 	if left := w.collect(0); left != 0 {
-		t.Errorf("%d blobs left", left)
+		t.Errorf("%d blobs left, want 0", left)
 	}
 	if u, _ := w.Quotas.UsageOf(ctx, alice, "bkt"); u != (object.Usage{}) {
 		t.Errorf("usage = %+v, want zero", u)

@@ -96,7 +96,7 @@ func (p *publisher) wait(t *testing.T, n int) []string {
 			return got
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%d messages of %d: %q", len(got), n, got)
+			t.Fatalf("timed out with %d messages, want %d: %q", len(got), n, got)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestEventsAreSentToMatchingTargets(t *testing.T) {
 				continue
 			}
 			if at := o[strings.LastIndexByte(o, ' ')+1:]; at <= last {
-				t.Errorf("%q comes not after %s", o, last)
+				t.Errorf("event %q, want a sequencer after %s", o, last)
 			} else {
 				last, ordered = at, ordered+1
 			}

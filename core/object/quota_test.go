@@ -31,7 +31,7 @@ func TestBucketQuota(t *testing.T) {
 	reason(t, put("c", 101), object.QuotaExceeded)
 	reason(t, put("c", 20_000), object.QuotaExceeded)
 	if left := w.collect(1 << 62); left != 0 {
-		t.Errorf("%d blobs are left of what was refused", left)
+		t.Errorf("%d blobs of refused writes remain", left)
 	}
 	_, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "a", Bucket: "bkt", Key: "e"})
 	reason(t, err, object.QuotaExceeded)
@@ -59,7 +59,7 @@ func TestBucketQuota(t *testing.T) {
 	u, err := w.Quotas.BucketQuota(ctx, "bkt")
 	testutil.Must(t, err)
 	if want := (object.Quota{Objects: 3, Bytes: 1000}); u.Quota != want || u.Used != want {
-		t.Errorf("quota = %+v", u)
+		t.Errorf("quota = %+v, want %+v as both limit and usage", u, want)
 	}
 	// A full bucket can be emptied, with and without versioning.
 	testutil.Must(t, w.Configs.SetVersioning(ctx, alice, "bkt", object.VersioningEnabled))
@@ -68,7 +68,7 @@ func TestBucketQuota(t *testing.T) {
 	testutil.Must(t, w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{}))
 	testutil.Must(t, put("b", 4000))
 	if err := w.Quotas.SetBucketQuota(ctx, "bkt", object.Quota{Bytes: -1}); errs.KindOf(err) != errs.Invalid {
-		t.Errorf("negative: %v", err)
+		t.Errorf("SetBucketQuota with a negative limit = %v, want an error of kind Invalid", err)
 	}
 	reason(t, w.Quotas.SetBucketQuota(ctx, "none", object.Quota{Bytes: 1}), object.NoSuchBucket)
 }
@@ -134,17 +134,17 @@ func TestAccountQuota(t *testing.T) {
 	all, err := w.Quotas.List(ctx)
 	testutil.Must(t, err)
 	if len(all) != 2 {
-		t.Errorf("quotas = %+v", all)
+		t.Errorf("quotas = %+v, want 2", all)
 	}
 	u, err := w.Quotas.AccountQuota(ctx, alice.AccountID)
 	testutil.Must(t, err)
 	if u.Bytes != 1000 || u.Used.Bytes != 1000 || u.Used.Objects != 2 {
-		t.Errorf("quota = %+v", u)
+		t.Errorf("quota = %+v, want 2 objects that use all 1000 bytes", u)
 	}
 	testutil.Must(t, w.Quotas.SetAccountQuota(ctx, alice.AccountID, object.Quota{}))
 	testutil.Must(t, put("bkt-a", "m", 1))
 	if err := w.Quotas.SetAccountQuota(ctx, "x", object.Quota{Bytes: 1}); err == nil {
-		t.Error("an account that cannot be")
+		t.Error("an invalid account ID was accepted")
 	}
 }
 

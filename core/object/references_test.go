@@ -48,9 +48,9 @@ func TestReferencesNameEveryBlobInUse(t *testing.T) {
 		testutil.Must(t, v.Close())
 	}
 	if len(stored) < 20 || !maps.Equal(stored, named) {
-		t.Errorf("%d blobs are stored, %d are named", len(stored), len(named))
+		t.Errorf("%d blobs are stored, %d are referenced", len(stored), len(named))
 	}
 	if got := slices.Sorted(maps.Keys(keys)); !slices.Equal(got, []string{"bkt/done", "bkt/open", "bkt/versions"}) {
-		t.Errorf("named by %q", got)
+		t.Errorf("blobs are referenced by %q, want bkt/done, bkt/open and bkt/versions", got)
 	}
 }

@@ -35,7 +35,7 @@ func TestRename(t *testing.T) {
 				reason(t, err, object.NoSuchKey)
 				res := w.wantBody("bkt", "b", "", data)
 				if res.ETag != put.ETag || !res.LastModified.Equal(put.LastModified) || len(res.Tags) != 1 || len(res.Metadata) != 1 {
-					t.Errorf("renamed = %+v", res.Info)
+					t.Errorf("renamed object = %+v, want the original ETag, time, tags and metadata", res.Info)
 				}
 				testutil.Must(t, w.rename("b", "c"))
 				w.put("bkt", "a", body(3, 10))
@@ -56,11 +56,11 @@ func TestRename(t *testing.T) {
 				_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "bkt", Key: "d"})
 				testutil.Must(t, err)
 				if left := w.collect(time.Nanosecond); left != 0 {
-					t.Errorf("%d blobs are left", left)
+					t.Errorf("%d blobs are left, want 0", left)
 				}
 				u, err := w.Quotas.UsageOf(ctx, alice, "bkt")
 				if err != nil || u != (object.Usage{}) {
-					t.Errorf("usage = %+v, %v", u, err)
+					t.Errorf("usage = %+v, %v, want zero", u, err)
 				}
 				testutil.Must(t, w.Buckets.DeleteBucket(ctx, alice, "bkt"))
 			})

@@ -46,7 +46,7 @@ func TestReplicationKeepsEncryption(t *testing.T) {
 			testutil.Must(t, err)
 			w.status(key, object.ReplicationCompleted)
 			if got := w.wantBody("dst", key, "", text).Encryption; got.Method != c.dst || got.KeyID != c.key {
-				t.Errorf("%s here: %+v", key, got)
+				t.Errorf("encryption of the local replica of %s = %+v, want method %v and key %q", key, got, c.dst, c.key)
 			}
 			if got := w.wantBody("keyed", key, "", text).Encryption; got.Method != c.keyed {
 				t.Errorf("%s where there is a default: %+v", key, got)

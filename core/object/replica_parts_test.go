@@ -55,9 +55,9 @@ func TestReplicationOfUploads(t *testing.T) {
 					testutil.Must(t, err)
 					list = append(list, object.CompletePart{Number: n, ETag: p.ETag, Checksums: p.Checksums})
 				}
-				made, err := w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "src", Key: c.name, UploadID: u.UploadID, Parts: list})
+				created, err := w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "src", Key: c.name, UploadID: u.UploadID, Parts: list})
 				testutil.Must(t, err)
-				versions = append(versions, made.VersionID)
+				versions = append(versions, created.VersionID)
 				head = w.status(c.name, object.ReplicationCompleted)
 			}
 			w.collect(time.Hour)
@@ -65,7 +65,7 @@ func TestReplicationOfUploads(t *testing.T) {
 				for _, v := range versions {
 					got := w.wantBody(dst, c.name, v, whole)
 					if got.Replication != object.ReplicationReplica || got.PartsCount != head.PartsCount || (got.ETag == head.ETag) == (dst == "keyed" && c.enc.Method == object.EncryptNone) {
-						t.Errorf("%s: %+v, the original %+v", dst, got.Info, head.Info)
+						t.Errorf("replica in %s = %+v, want the parts of the original %+v, and its ETag unless the default encryption applies", dst, got.Info, head.Info)
 					}
 					if len(got.Checksums) != len(head.Checksums) || len(got.Checksums) > 0 && got.Checksums[0] != head.Checksums[0] {
 						t.Errorf("%s: checksums %v, want %v", dst, got.Checksums, head.Checksums)
@@ -75,7 +75,7 @@ func TestReplicationOfUploads(t *testing.T) {
 					data, err := io.ReadAll(part.Body)
 					testutil.Must(t, errors.Join(err, part.Body.Close()))
 					if !bytes.Equal(data, parts[7]) {
-						t.Errorf("%s: part 7 has %d bytes, or other ones", dst, len(data))
+						t.Errorf("%s: part 7 has %d bytes and differs from the original", dst, len(data))
 					}
 				}
 			}

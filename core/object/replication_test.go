@@ -174,7 +174,7 @@ func TestVersionsAreReplicatedWithinTheStore(t *testing.T) {
 				break
 			}
 			if time.Now().After(deadline) {
-				t.Fatal("the marker does not come")
+				t.Fatal("timed out waiting for the replica of the delete marker")
 			}
 		}
 		_, err = w.Delete(ctx, alice, &object.DeleteInput{Bucket: "src", Key: "k", VersionID: res.VersionID})

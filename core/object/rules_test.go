@@ -105,7 +105,7 @@ func TestPutValidatesItsInput(t *testing.T) {
 		})
 	}
 	if left := w.collect(0); left != 0 {
-		t.Errorf("%d blobs left of what was refused", left)
+		t.Errorf("%d blobs of refused writes remain", left)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestChecksumsAreKept(t *testing.T) {
 			}
 			cp, err := w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "k", Bucket: "bkt", Key: "c"})
 			if err != nil || cp.Checksums[0] != want {
-				t.Errorf("copy: %+v %v", cp, err)
+				t.Errorf("copy: %+v %v, want checksum %+v", cp, err, want)
 			}
 		}
 	}
@@ -186,7 +186,7 @@ func TestReadConditions(t *testing.T) {
 		}
 		var e *errs.E
 		if c.kind == errs.NotModified && (!errors.As(err, &e) || e.Detail["ETag"] != res.ETag) {
-			t.Errorf("%s: detail %+v", c.name, e)
+			t.Errorf("%s: detail %+v, want the object's ETag", c.name, e)
 		}
 		_, err = w.Copy(ctx, alice, &object.CopyInput{SrcBucket: "bkt", SrcKey: "key", SrcConditions: c.cond, Bucket: "bkt", Key: "copy"})
 		if c.kind == 0 {
@@ -237,13 +237,13 @@ func TestRangeReads(t *testing.T) {
 	wantErr(t, err, errs.RangeUnsatisfied, object.InvalidPartNumber)
 	data, res, err := w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: 1})
 	if err != nil || string(data) != "0123456789" || !res.Partial {
-		t.Errorf("part 1: %q %+v %v", data, res, err)
+		t.Errorf("part 1: %q %+v %v, want the whole body as a partial result", data, res, err)
 	}
 	_, _, err = w.getIn(&object.GetInput{Bucket: "bkt", Key: "key", PartNumber: 1, Range: object.Range{Kind: object.RangeFrom}})
 	wantErr(t, err, errs.Invalid, object.InvalidRequest)
 	data, res, err = w.getIn(&object.GetInput{Bucket: "bkt", Key: "empty", Range: object.Range{Kind: object.RangeSuffix, Last: 1}})
 	if err != nil || len(data) != 0 || res.Partial {
-		t.Errorf("the last byte of nothing: %d bytes, %+v, %v", len(data), res, err)
+		t.Errorf("suffix range of an empty object: %d bytes, %+v, %v", len(data), res, err)
 	}
 }
 
@@ -268,7 +268,7 @@ func TestBodySupportsReadAndWriteTo(t *testing.T) {
 				continue
 			}
 			if got := text(open(off)); got != string(data[off:]) {
-				t.Errorf("size %d from %d: %d bytes", n, off, len(got))
+				t.Errorf("size %d from %d: %d bytes, want the rest of the body", n, off, len(got))
 			}
 			if got := text(struct{ object.Body }{oneByte{open(off)}}); n < 1000 && got != string(data[off:]) {
 				t.Errorf("size %d from %d by bytes: %d bytes", n, off, len(got))
@@ -287,7 +287,7 @@ func TestBodySupportsReadAndWriteTo(t *testing.T) {
 			t.Errorf("size %d in two ways: %d bytes", n, buf.Len())
 		}
 		if _, err := b.Read(make([]byte, 1)); n > 100 && err == nil {
-			t.Error("read after close")
+			t.Error("Read succeeded after Close")
 		}
 	}
 }

@@ -39,9 +39,9 @@ func TestUpdateEncryption(t *testing.T) {
 		return res
 	}
 	sizes := map[string]int{"empty": 0, "tiny": 5, "inline": 400, "blobs": 3000, "manifest": 9000}
-	made := map[string]*object.PutResult{}
+	created := map[string]*object.PutResult{}
 	for name, n := range sizes {
-		made[name] = put(name, n, methods["SSE-S3"])
+		created[name] = put(name, n, methods["SSE-S3"])
 	}
 	older := put("older", 3000, methods["SSE-KMS"])
 	put("older", 10, methods["SSE-S3"])
@@ -49,7 +49,7 @@ func TestUpdateEncryption(t *testing.T) {
 	testutil.Must(t, err)
 	part, err := w.Uploads.UploadPart(ctx, alice, &object.PartInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, PartNumber: 1, Body: bytes.NewReader(body(7, 4000)), Size: 4000})
 	testutil.Must(t, err)
-	made["parts"], err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
+	created["parts"], err = w.Uploads.CompleteUpload(ctx, alice, &object.CompleteInput{Bucket: "lck", Key: "parts", UploadID: u.UploadID, Parts: []object.CompletePart{{Number: 1, ETag: part.ETag}}})
 	testutil.Must(t, err)
 	data := map[string][]byte{"parts": body(7, 4000)}
 	for name, n := range sizes {
@@ -66,9 +66,9 @@ func TestUpdateEncryption(t *testing.T) {
 	defer w.close()
 	for name, want := range data {
 		got := w.wantBody("lck", name, "", want)
-		if got.ETag != made[name].ETag || got.VersionID != made[name].VersionID || !got.LastModified.Equal(made[name].LastModified) ||
+		if got.ETag != created[name].ETag || got.VersionID != created[name].VersionID || !got.LastModified.Equal(created[name].LastModified) ||
 			got.Encryption.Method != object.EncryptKMS || got.Encryption.KeyID != other.ARN {
-			t.Errorf("%s: %+v, was %+v", name, got.Info, made[name])
+			t.Errorf("%s after the update = %+v, want the new KMS key with the ETag, version and time of %+v", name, got.Info, created[name])
 		}
 	}
 	if got := w.wantBody("lck", "older", older.VersionID, body(3000, 3000)); got.Encryption.KeyID != key.ARN || got.ETag != older.ETag {
@@ -77,7 +77,7 @@ func TestUpdateEncryption(t *testing.T) {
 	_, err = w.keys.SetEnabled(ctx, alice.AccountID, other.ID, false)
 	testutil.Must(t, err)
 	if _, _, err := w.get("lck", "blobs", ""); err == nil {
-		t.Error("read without its key")
+		t.Error("the object was read although its KMS key is disabled")
 	}
 
 	for name, enc := range map[string]object.Encryption{"none": {}, "twice": methods["DSSE-KMS"], "customer": methods["SSE-C"]} {

@@ -33,7 +33,7 @@ func TestVersionUpdateRacesSafelyWithDelete(t *testing.T) {
 	page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "lck", MaxKeys: 1000})
 	testutil.Must(t, err)
 	if u, err := w.Quotas.UsageOf(ctx, alice, "lck"); err != nil || u.Versions != int64(len(page.Entries)) {
-		t.Errorf("%+v %v, %d listed", u, err, len(page.Entries))
+		t.Errorf("UsageOf = %+v, %v, want the %d listed versions", u, err, len(page.Entries))
 	}
 }
 
@@ -59,7 +59,7 @@ func TestVersionsOfOneKeyCanBeDeletedConcurrently(t *testing.T) {
 		page, err := w.ListVersions(ctx, alice, &object.ListVersionsInput{Bucket: "bkt", MaxKeys: 10})
 		testutil.Must(t, err)
 		if len(page.Entries) != 0 {
-			t.Fatalf("round %d: left %+v", i, page.Entries)
+			t.Fatalf("round %d: versions %+v remain, want none", i, page.Entries)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestListVersionsContinuesAfterDeletedMarker(t *testing.T) {
 		in.KeyMarker, in.VersionIDMarker = page.NextKey, page.NextVersionID
 	}
 	if u, err := w.Quotas.UsageOf(ctx, alice, "bkt"); seen != 5 || err != nil || u != (object.Usage{}) {
-		t.Errorf("%d seen, %+v left, %v", seen, u, err)
+		t.Errorf("listed %d versions, then UsageOf = %+v, %v, want 5 versions and zero usage", seen, u, err)
 	}
 	for _, in := range []*object.ListVersionsInput{
 		{Bucket: "bkt", VersionIDMarker: "null", MaxKeys: 1}, {Bucket: "bkt", KeyMarker: "a", VersionIDMarker: "x", MaxKeys: 1}, {Bucket: "bkt", MaxKeys: -1},

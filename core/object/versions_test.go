@@ -144,7 +144,7 @@ func TestDeleteConditions(t *testing.T) {
 		}
 		_, _, err = w.get("bkt", "key", "")
 		if gone := err != nil; gone != (c.reason == "" && !c.absent) {
-			t.Errorf("%s: gone %v", c.name, gone)
+			t.Errorf("%s: object is gone = %v, want %v", c.name, gone, !gone)
 		}
 	}
 }
@@ -221,7 +221,7 @@ func TestVersionTimesNeverDecrease(t *testing.T) {
 	for range 200 {
 		res := w.put("bkt", "key", nil)
 		if res.VersionID <= last {
-			t.Fatalf("version %s after %s", res.VersionID, last)
+			t.Fatalf("version ID %s follows %s, want increasing IDs", res.VersionID, last)
 		}
 		last = res.VersionID
 	}

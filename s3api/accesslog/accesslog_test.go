@@ -52,7 +52,7 @@ func TestCloseDeliversPendingRecords(t *testing.T) {
 	l.Add(logTo("one"), time.Now(), []byte("late\n"))
 	l.Close(context.Background())
 	if strings.Contains(s.of("one"), "late") {
-		t.Error("a closed log took a record")
+		t.Error("a closed log accepted a record")
 	}
 }
 
@@ -86,7 +86,7 @@ func TestFullBatchIsDeliveredImmediately(t *testing.T) {
 	l.Add(logTo("full"), time.Now(), []byte("12345678\n"))
 	for deadline := time.Now().Add(testutil.Timeout); s.of("full") == ""; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal("a full batch waits")
+			t.Fatal("a full batch was not delivered")
 		}
 	}
 	if s.of("small") != "" {

@@ -53,10 +53,10 @@ func TestDocumentedSignatures(t *testing.T) {
 			}
 			got, err := io.ReadAll(r)
 			if err != nil || string(got) != data {
-				t.Fatalf("%d bytes, %v", len(got), err)
+				t.Fatalf("decoded %d bytes, %v, want the data of the example", len(got), err)
 			}
 			if v, _ := r.Trailer("x-amz-checksum-crc32c"); tc.o.Trailer != "" && v != "sOO8/Q==" {
-				t.Errorf("trailers %v", r.Trailers())
+				t.Errorf("trailers %v, want the CRC32C of the example", r.Trailers())
 			}
 		})
 	}
@@ -151,7 +151,7 @@ func TestRoundTrip(t *testing.T) {
 								t.Errorf("Size %d, want %d", r.Size(), size)
 							}
 							if v, ok := r.Trailer("x-amz-checksum-crc32"); o.Trailer != "" && (!ok || v != "AAAAAA==") {
-								t.Errorf("trailers %v", r.Trailers())
+								t.Errorf("trailers %v, want the CRC32 that was sent", r.Trailers())
 							}
 						}
 					}
@@ -176,18 +176,18 @@ func TestEveryChangedByteIsDetected(t *testing.T) {
 					t.Fatalf("byte %d changed from %q: accepted", i, body[i])
 				}
 				if err != nil && errs.KindOf(err) == errs.Internal {
-					t.Fatalf("byte %d changed from %q: %v", i, body[i], err)
+					t.Fatalf("byte %d changed from %q: %v, want a client error", i, body[i], err)
 				}
 				if len(got) > len(data) {
 					t.Fatalf("byte %d changed: %d bytes of %d", i, len(got), len(data))
 				}
 				cut := body[:i]
 				if _, _, err := decode(bytes.NewReader(cut), o, 4096); err == nil && len(bytes.TrimRight(cut, "\r\n")) != len(bytes.TrimRight(body, "\r\n")) {
-					t.Fatalf("cut at %d: accepted", i)
+					t.Fatalf("a body truncated at byte %d was accepted", i)
 				}
 			}
 			if _, _, err := decode(io.MultiReader(bytes.NewReader(body), strings.NewReader("x")), o, 4096); err == nil {
-				t.Error("a byte more: accepted")
+				t.Error("a body with a trailing byte was accepted")
 			}
 		})
 	}
@@ -298,7 +298,7 @@ func TestChunksKeepTheirOrder(t *testing.T) {
 	}
 	o.DecodedLength = 6
 	if _, _, err := decode(bytes.NewReader(bytes.Join([][]byte{part(0), part(1), last}, nil)), o, 64); errs.ReasonOf(err) != chunked.SignatureDoesNotMatch {
-		t.Errorf("dropped: %v", err)
+		t.Errorf("body without one of its chunks: got %v, want SignatureDoesNotMatch", err)
 	}
 }
 
@@ -318,11 +318,11 @@ func TestConnectionErrorsArePassedThrough(t *testing.T) {
 		for _, at := range []int{0, 5, 500, 1090, len(body) - 1} {
 			src := io.MultiReader(bytes.NewReader(body[:min(at, len(body))]), iotest.ErrReader(broken))
 			if _, _, err := decode(src, o, 4096); !errors.Is(err, broken) {
-				t.Errorf("%s at %d: %v", m.name, at, err)
+				t.Errorf("%s at %d: %v, want the error of the source", m.name, at, err)
 			}
 		}
 		if _, _, err := decode(silent{}, o, 10); !errors.Is(err, io.ErrNoProgress) {
-			t.Errorf("%s: silent source: %v", m.name, err)
+			t.Errorf("%s: silent source: %v, want io.ErrNoProgress", m.name, err)
 		}
 	}
 }

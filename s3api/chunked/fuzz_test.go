@@ -71,7 +71,7 @@ func FuzzUnsigned(f *testing.F) {
 				t.Fatalf("%q size %d step %d: %q %v, reference %q %v", body, size, step, got, err, want, wantErr)
 			}
 			if err != nil && errs.KindOf(err) != errs.Invalid {
-				t.Fatalf("%q: kind of %v", body, err)
+				t.Fatalf("decode(%q) = %v, want an error of kind Invalid", body, err)
 			}
 		}
 	})
@@ -116,7 +116,7 @@ func FuzzTrailers(f *testing.F) {
 		}
 		for _, tr := range r.Trailers() {
 			if !strings.Contains(strings.ToLower(announced), tr.Name) || strings.ContainsAny(tr.Value, "\n") {
-				t.Fatalf("trailer %q", tr)
+				t.Fatalf("got trailer %q, want only announced trailers without line breaks", tr)
 			}
 		}
 	})
@@ -141,7 +141,7 @@ func TestAllocationsDoNotGrowWithChunks(t *testing.T) {
 			}
 		})
 		if n > 40 {
-			t.Errorf("%s: %v allocations for 128 chunks", m.name, n)
+			t.Errorf("%s: %v allocations for 128 chunks, want at most 40", m.name, n)
 		}
 	}
 }

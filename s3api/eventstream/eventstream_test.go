@@ -22,10 +22,10 @@ func TestMessagesAreReadByIndependentDecoder(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(m.Payload, p) || m.Headers.Get(":event-type").String() != "Records" || m.Headers.Get("empty").String() != "" {
-			t.Errorf("message = %d bytes, %v", len(m.Payload), m.Headers)
+			t.Errorf("message = %d bytes, %v, want the payload and headers that were encoded", len(m.Payload), m.Headers)
 		}
 	}
 	if r.Len() != 0 {
-		t.Errorf("%d bytes are left", r.Len())
+		t.Errorf("%d bytes are left, want 0", r.Len())
 	}
 }

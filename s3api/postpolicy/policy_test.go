@@ -54,7 +54,7 @@ func TestCheck(t *testing.T) {
 			t.Errorf("%s: %v, want %s", name, err, c.want)
 		}
 		if err := p.Check(c.fields, now.Add(time.Second)); err == nil {
-			t.Errorf("%s: allowed after its end", name)
+			t.Errorf("%s: allowed after its expiration", name)
 		}
 	}
 }
@@ -77,11 +77,11 @@ func TestInvalidDocumentsAreRefused(t *testing.T) {
 		`{` + e + `, "conditions": [` + strings.Repeat(`{"a": "b"},`, 300) + `{"a": "b"}]}`,
 	} {
 		if _, err := postpolicy.Parse(encode(doc)); !errors.Is(err, postpolicy.ErrDocument) {
-			t.Errorf("%.80s: %v", doc, err)
+			t.Errorf("Parse(%.80s) = %v, want ErrDocument", doc, err)
 		}
 	}
 	if _, err := postpolicy.Parse("not base64!"); !errors.Is(err, postpolicy.ErrDocument) {
-		t.Errorf("base64: %v", err)
+		t.Errorf("Parse of invalid base64 = %v, want ErrDocument", err)
 	}
 }
 
@@ -93,10 +93,10 @@ func FuzzPolicy(f *testing.F) {
 			return
 		}
 		if p.MinSize < 0 || p.MaxSize < 0 {
-			t.Errorf("sizes %d to %d", p.MinSize, p.MaxSize)
+			t.Errorf("parsed sizes %d to %d, want no negative size", p.MinSize, p.MaxSize)
 		}
 		if p.Check(map[string]string{strings.ToLower(name): value}, p.Expiration) == nil {
-			t.Error("allowed at its end")
+			t.Error("allowed at its expiration")
 		}
 	})
 }

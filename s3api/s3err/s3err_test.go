@@ -26,7 +26,7 @@ func TestEveryCodeHasARow(t *testing.T) {
 	}
 	for _, c := range constants(t, "codes.go") {
 		if !have[s3err.Code(c)] {
-			t.Errorf("%s has no row", c)
+			t.Errorf("code %s has no row in the table", c)
 		}
 		delete(have, s3err.Code(c))
 	}
@@ -120,7 +120,7 @@ func TestFrom(t *testing.T) {
 		}
 	}
 	if h := s3err.From(detailed).Headers; len(h) != 1 || h[0].Name != "x-amz-bucket-region" {
-		t.Errorf("headers: %v", h)
+		t.Errorf("headers: %v, want only x-amz-bucket-region", h)
 	}
 }
 

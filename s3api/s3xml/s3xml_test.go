@@ -85,12 +85,12 @@ func TestDecodeAcceptsLargestRequests(t *testing.T) {
 	part := "<Part><PartNumber>1</PartNumber><ETag>&quot;d41d8cd98f00b204e9800998ecf8427e&quot;</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part>\n"
 	var c s3xml.CompleteMultipartUpload
 	if err := s3xml.Decode([]byte("<CompleteMultipartUpload>"+strings.Repeat(part, 10_000)+"</CompleteMultipartUpload>"), "CompleteMultipartUpload", &c); err != nil || len(c.Parts) != 10_000 {
-		t.Errorf("%d parts, %v", len(c.Parts), err)
+		t.Errorf("decoded %d parts, %v, want 10000", len(c.Parts), err)
 	}
 	var d s3xml.Delete
 	object := "<Object><Key>" + strings.Repeat("&amp;", 1024) + "</Key><VersionId>" + strings.Repeat("v", 100) + "</VersionId></Object>"
 	if err := s3xml.Decode([]byte("<Delete>"+strings.Repeat(object, 1000)+"</Delete>"), "Delete", &d); err != nil || len(d.Objects) != 1000 {
-		t.Errorf("%d keys, %v", len(d.Objects), err)
+		t.Errorf("decoded %d keys, %v, want 1000", len(d.Objects), err)
 	}
 }
 
@@ -103,10 +103,10 @@ func TestAppendText(t *testing.T) {
 		}
 	}
 	if got := string(s3xml.AppendURLText(nil, "a b/ü+~*%")); got != "a%20b/%C3%BC%2B%7E*%25" {
-		t.Errorf("url: %q", got)
+		t.Errorf("AppendURLText = %q, want everything but unreserved characters and slashes percent-encoded", got)
 	}
 	if got := string(s3xml.AppendTime(nil, "T", time.Date(2026, 1, 2, 3, 4, 5, 6_000_000, time.UTC))); got != "<T>2026-01-02T03:04:05.000Z</T>" {
-		t.Errorf("time: %q", got)
+		t.Errorf("AppendTime = %q, want <T>2026-01-02T03:04:05.000Z</T>", got)
 	}
 }
 
@@ -147,7 +147,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var d s3xml.Delete
 		if s3xml.Decode(data, "Delete", &d) == nil && !utf8.Valid(data) {
-			t.Error("took what is no UTF-8")
+			t.Error("accepted a document that is not UTF-8")
 		}
 		_ = s3xml.Decode(data, "CompleteMultipartUpload", &s3xml.CompleteMultipartUpload{})
 		_ = s3xml.Decode(data, "Tagging", &s3xml.Tagging{})
@@ -171,7 +171,7 @@ func FuzzText(f *testing.F) {
 			t.Errorf("round trip of %q = %q, %v, want the same text", s, got, err)
 		}
 		if _, err := d.Token(); !errors.Is(err, io.EOF) {
-			t.Errorf("%q: something follows", s)
+			t.Errorf("escaped %q: got more tokens after the element, want EOF", s)
 		}
 	})
 }

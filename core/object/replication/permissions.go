@@ -210,7 +210,7 @@ func (w *Worker) locate(ctx context.Context, b *Bucket, r *bucketconfig.Replicat
 		owner = b.Owner.AccountID
 	}
 	if to.Owner.AccountID != owner {
-		return nil, fmt.Errorf("%w: %s belongs to another account than when the rule was made", ErrRefused, name)
+		return nil, fmt.Errorf("%w: %s belongs to another account than when the rule was created", ErrRefused, name)
 	}
 	if !to.Versioned {
 		return nil, fmt.Errorf("%w: %s has no versioning", ErrRefused, name)

@@ -59,11 +59,11 @@ func TestRecordRoundTrip(t *testing.T) {
 			}
 		}
 		if err := got.Decode(append(bytes.Clone(data), 0)); err == nil {
-			t.Fatal("a byte too many was accepted")
+			t.Fatal("a record with a trailing byte was accepted")
 		}
 		data[0]++
 		if err := got.Decode(data); !errors.Is(err, ErrSchema) {
-			t.Fatalf("a newer schema: %v", err)
+			t.Fatalf("Decode of a newer schema = %v, want ErrSchema", err)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func FuzzStoredForms(f *testing.F) {
 			}
 		}
 		if n, err := DecodeBackRef(data); err == nil && !bytes.Equal(n.Encode()[1:], data[1:]) {
-			t.Fatalf("owner %x", data)
+			t.Fatalf("back reference %x changed in a round trip", data)
 		}
 		_, _, _, _, _ = DecodeKeyed(data)
 		_ = Decode(data, &Bucket{})
@@ -161,7 +161,7 @@ func TestManifestOfManyParts(t *testing.T) {
 	}
 	chunks := EncodeManifest(parts)
 	if len(chunks) < 10 {
-		t.Fatalf("%d chunks", len(chunks))
+		t.Fatalf("the manifest has %d chunks, want at least 10", len(chunks))
 	}
 	reads := 0
 	m, err := OpenManifest(func(i uint32) ([]byte, error) { reads++; return chunks[i], nil })
@@ -171,19 +171,19 @@ func TestManifestOfManyParts(t *testing.T) {
 	n := 0
 	err = m.Each(0, func(ordinal int, at int64, p *Part) bool {
 		if ordinal != n || p.Number != n+1 || at != offsets[p.Number] {
-			t.Fatalf("part %d at %d: %d %d", n, ordinal, p.Number, at)
+			t.Fatalf("entry %d has ordinal %d, number %d and offset %d, want the parts in order at their offsets", n, ordinal, p.Number, at)
 		}
 		n++
 		return true
 	})
 	if err != nil || n != checksum.MaxParts {
-		t.Fatalf("%d parts, %v", n, err)
+		t.Fatalf("Each visited %d parts, %v, want all parts", n, err)
 	}
 	for _, number := range []int{1, 2, 500, 5000, 9999, 10000} {
 		reads = 0
 		p, at, ok, err := m.Find(number)
 		if err != nil || !ok || p.Number != number || at != offsets[number] || reads > 1 {
-			t.Errorf("part %d: %+v at %d, %d reads, %v", number, p, at, reads, err)
+			t.Errorf("part %d: %+v at %d, %d reads, %v, want its number and offset after at most 1 read", number, p, at, reads, err)
 		}
 		if o := m.OrdinalAt(at); o > number-1 {
 			t.Errorf("part %d lies before ordinal %d", number, o)
@@ -210,6 +210,6 @@ func TestShardMapSpreads(t *testing.T) {
 		}
 	}
 	if m.Bucket(0).Of("") != 1 || m.Bucket(^BucketID(0)).Of("") != 15 {
-		t.Error("ends of the map")
+		t.Error("the lowest or highest bucket ID maps to the wrong shard")
 	}
 }
