@@ -250,14 +250,14 @@ func (s *Server) emptyActions() []action {
 		always("GetSerialConsoleAccessStatus", "<managedBy>account</managedBy><serialConsoleAccessEnabled>false</serialConsoleAccessEnabled>"),
 		never("DescribeSpotDatafeedSubscription", "InvalidSpotDatafeed.NotFound", "Spot datafeed subscription does not exist."),
 	}
-	for _, name := range strings.Fields(emptyQuestions) {
+	for _, name := range strings.Fields(emptyActionNames) {
 		all = append(all, empty(name))
 	}
 	return all
 }
 
-// emptyQuestions lists the actions whose result is empty until their resources are implemented.
-const emptyQuestions = `
+// emptyActionNames lists the actions whose result is empty until their resources are implemented.
+const emptyActionNames = `
 	DescribeAddressTransfers DescribeApplicationStatus DescribeApplicationStatusCheckAssociations DescribeApplicationStatusChecks
 	DescribeAwsNetworkPerformanceMetricSubscriptions DescribeBundleTasks DescribeByoipCidrs DescribeCapacityBlockExtensionHistory
 	DescribeCapacityBlockExtensionOfferings DescribeCapacityBlockOfferings DescribeCapacityBlockStatus DescribeCapacityBlocks

@@ -42,12 +42,12 @@ func (s *Server) decide(ctx context.Context, c *Call) error {
 	return s.cfg.Policy.AuthorizeTagging(ctx, caller, c.Action, requested)
 }
 
-// caller returns the sender of a call with the condition keys that every call has.
+// caller returns the principal of a call with the condition keys that every call has.
 func (s *Server) caller(c *Call) ec2policy.Caller {
 	return ec2policy.Caller{Principal: c.Who, Keys: c.ConditionKeys(s.cfg.Region)}
 }
 
-// mayAlso returns an error unless the sender may perform a further action, which the call performs on a resource.
+// mayAlso returns an error unless the caller is allowed an additional action that the call performs on a resource.
 func (s *Server) mayAlso(ctx context.Context, c *Call, action, resourceType, id string) error {
 	resources := []ec2policy.Resource{{Type: resourceType, ID: id}}
 	if err := s.cfg.Policy.Describe(ctx, c.Account(), resources); err != nil {
@@ -116,7 +116,7 @@ func (s *Server) resourcesOf(ctx context.Context, c *Call, p *permission) ([]ec2
 	}
 	for _, n := range p.named {
 		for _, id := range c.form.Values(n.param) {
-			if strings.HasSuffix(n.param, "LaunchTemplateName") { // which may look like the ID of another
+			if strings.HasSuffix(n.param, "LaunchTemplateName") { // a name may look like the ID of another resource
 				id = s.cfg.Launch.TemplateID(ctx, c.Account(), id)
 			}
 			add(n.kind, id)

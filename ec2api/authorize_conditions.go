@@ -32,7 +32,7 @@ func (s *Server) resolve(ctx context.Context, c *Call, kind, id string) (string,
 				}
 			}
 		}
-	case kind == "placement-group": // so does this one
+	case kind == "placement-group": // this ARN also contains the name
 		if name, err := s.cfg.Policy.PlacementGroupName(ctx, account, id); c.found(err) {
 			return kind, name
 		}
@@ -152,7 +152,7 @@ func attributeFacts(c *Call, set func(string, ...string)) {
 		if lower := strings.ToLower(value); lower == "true" || lower == "false" {
 			value = lower
 		}
-		if !strings.EqualFold(name, "UserData") { // it is secret, and a refusal shows the keys
+		if !strings.EqualFold(name, "UserData") { // the value is secret, and a denial reveals the condition keys
 			set("attribute/"+strings.ToLower(name), value)
 		}
 	}

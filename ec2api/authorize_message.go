@@ -76,14 +76,14 @@ func (s *Server) encodedVerdict(c *Call, action, arn string, facts map[string][]
 		if d.Effect != policy.Deny || d.Failed != "" {
 			continue
 		}
-		said := statement{
+		entry := statement{
 			ID: d.Sid, Effect: "DENY", Principals: valuesOf([]string{c.Who.UserID}), Groups: valuesOf(nil),
 			Actions: valuesOf(d.Actions), Resources: valuesOf(d.Resources), Conditions: items[verdictKey]{[]verdictKey{}},
 		}
 		for _, k := range d.Conditions {
-			said.Conditions.Items = append(said.Conditions.Items, verdictKey{k.Key, valuesOf(k.Values)})
+			entry.Conditions.Items = append(entry.Conditions.Items, verdictKey{k.Key, valuesOf(k.Values)})
 		}
-		v.MatchedStatements.Items = append(v.MatchedStatements.Items, said)
+		v.MatchedStatements.Items = append(v.MatchedStatements.Items, entry)
 	}
 	text, err := json.Marshal(v)
 	if err != nil {

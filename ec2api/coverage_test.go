@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write docs/ec2-actions.md anew")
+var update = flag.Bool("update", false, "rewrite docs/ec2-actions.md")
 
 const coveragePage = "../docs/ec2-actions.md"
 
@@ -30,7 +30,7 @@ func TestCoveragePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(have) != want {
-		t.Errorf("docs/ec2-actions.md is not what the code says; write it anew by: go test ./ec2api -run TestCoveragePage -update")
+		t.Errorf("docs/ec2-actions.md differs from the action table; regenerate it with: go test ./ec2api -run TestCoveragePage -update")
 	}
 }
 
@@ -64,10 +64,11 @@ func coverage(tab table) string {
 	}
 	return fmt.Sprintf(`# EC2 actions
 
-Written by the test of ec2api from the action table; [how to add an action](ec2-add-an-action.md).
+A test of ec2api generates this page from the action table. See also [how to add an action](ec2-add-an-action.md).
 
-Of %d actions that EC2 has, %d are built, %d in part, and %d ask for what is not built here: their sets are empty, and truly so.
-%d ask for a setting that has the value of before anybody changed it. All others are known and answer UnsupportedOperation.
+Of the %d actions of EC2, %d are built and %d are built in part. Another %d return empty lists, because their
+resources cannot be created, and %d return the default value of a setting that cannot be changed. All others return
+UnsupportedOperation.
 
 | action | state | what is missing |
 |---|---|---|

@@ -28,7 +28,7 @@ var dhcpFilters = filter.Set[model.DhcpOptions]{
 	Tags:   func(x *model.DhcpOptions) map[string]string { return tagMap(x.Tags) },
 }
 
-// createDhcpOptions makes a set of DHCP options.
+// createDhcpOptions creates a set of DHCP options.
 func (s *Server) createDhcpOptions(ctx context.Context, c *Call, in *model.CreateDhcpOptionsRequest) (*model.CreateDhcpOptionsResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "dhcp-options")
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Server) describeDhcpOptions(ctx context.Context, c *Call, in *model.Des
 	}
 	page, next, err := listing[model.DhcpOptions]{
 		items: all, id: func(o *model.DhcpOptions) string { return model.Val(o.DhcpOptionsId) }, kind: ids.DHCPOptions, asked: in.DhcpOptionsIds, filters: dhcpFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

@@ -39,7 +39,7 @@
 //   - IDs: [ids.Require] returns the error for malformed IDs, [ids.NotFound] the one for IDs that do not exist.
 //   - Filters: [filter.Fields] makes a [filter.Set] from the fields of a result. It refuses unknown names and supports
 //     wildcards and tags.
-//   - Lists: [listing.answer] looks up IDs, filters, sorts and returns pages.
+//   - Lists: [listing.page] looks up IDs, filters, sorts and returns pages.
 //   - Tags: [tagsFor] reads and checks the TagSpecifications for a resource type, [encodeTags] returns the form of tags in
 //     responses.
 //   - Errors: core returns errs.E. Its Reason is the error code of EC2 ("InvalidVpcID.NotFound"), and its Msg the message

@@ -18,7 +18,7 @@ func (s *Server) getEbsEncryptionByDefault(ctx context.Context, c *Call, _ *mode
 	return &model.GetEbsEncryptionByDefaultResult{EbsEncryptionByDefault: &all.Encrypt}, err
 }
 
-// enableEbsEncryptionByDefault has all new volumes and copies of snapshots encrypted.
+// enableEbsEncryptionByDefault turns on encryption for all new volumes and copies of snapshots.
 func (s *Server) enableEbsEncryptionByDefault(ctx context.Context, c *Call, _ *model.EnableEbsEncryptionByDefaultRequest) (*model.EnableEbsEncryptionByDefaultResult, error) {
 	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.Encrypt = true })
 	return &model.EnableEbsEncryptionByDefaultResult{EbsEncryptionByDefault: new(true)}, err
@@ -42,7 +42,7 @@ func (s *Server) modifyEbsDefaultKmsKeyID(ctx context.Context, c *Call, in *mode
 	return &model.ModifyEbsDefaultKmsKeyIdResult{KmsKeyId: &arn}, err
 }
 
-// resetEbsDefaultKmsKeyID goes back to the managed key.
+// resetEbsDefaultKmsKeyID resets the default key to the AWS managed key.
 func (s *Server) resetEbsDefaultKmsKeyID(ctx context.Context, c *Call, _ *model.ResetEbsDefaultKmsKeyIdRequest) (*model.ResetEbsDefaultKmsKeyIdResult, error) {
 	err := s.cfg.Compute.ChangeSettings(ctx, c.Account(), func(all *records.Settings) { all.Key = "" })
 	return &model.ResetEbsDefaultKmsKeyIdResult{KmsKeyId: new(volumekey.DefaultKey)}, err
@@ -54,7 +54,7 @@ func (s *Server) getSnapshotBlockPublicAccessState(ctx context.Context, c *Call,
 	return &model.GetSnapshotBlockPublicAccessStateResult{State: new(cmp.Or(all.BlockSnapshots, unblocked)), ManagedBy: new("account")}, err
 }
 
-// enableSnapshotBlockPublicAccess keeps snapshots from becoming, or from being, public.
+// enableSnapshotBlockPublicAccess blocks new public sharing of snapshots, or all public sharing.
 func (s *Server) enableSnapshotBlockPublicAccess(ctx context.Context, c *Call, in *model.EnableSnapshotBlockPublicAccessRequest) (*model.EnableSnapshotBlockPublicAccessResult, error) {
 	if model.Val(in.State) == unblocked {
 		return nil, queryerr.Value("state", unblocked)

@@ -124,7 +124,7 @@ func (s *Server) describeAddresses(ctx context.Context, c *Call, in *model.Descr
 		}
 		l.asked = append(l.asked, id)
 	}
-	page, _, err := l.answer(c)
+	page, _, err := l.page(c)
 	if err != nil {
 		return nil, err
 	}
@@ -142,7 +142,7 @@ func (s *Server) describeAddressesAttribute(ctx context.Context, c *Call, in *mo
 	}
 	page, next, err := listing[model.AddressAttribute]{
 		items: all, id: func(a *model.AddressAttribute) string { return model.Val(a.AllocationId) }, kind: ids.Allocation, asked: in.AllocationIds,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

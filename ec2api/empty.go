@@ -27,39 +27,41 @@ func (e emptySets) EncodeXML(w *queryxml.Writer) {
 // fixed is a result that is the same for every account of a region.
 type fixed string
 
-// EncodeXML writes the answer.
+// EncodeXML writes the result.
 func (c fixed) EncodeXML(w *queryxml.Writer) { w.Raw([]byte(c)) }
 
 // Notes for actions that return a result although nothing is implemented.
 const (
 	noteEmpty    = "the set is always empty: there are no such resources here"
-	noteConstant = "always what AWS answers before anything is changed"
+	noteConstant = "always returns the default value of AWS"
 )
 
 // empty returns the row of an action that describes resources which this server never has. Its lists are empty. If a
 // request asks for one resource by its ID, the action returns an error that it does not exist.
 func empty(name string) action {
-	return ask(name, noteEmpty, func(q *model.Question, _ *Server, _ *Call) (result, error) { return emptySets(q.Lists), nil })
+	return untypedAction(name, noteEmpty, func(q *model.UntypedAction, _ *Server, _ *Call) (result, error) { return emptySets(q.Lists), nil })
 }
 
 // always returns the row of an action that reads a setting which cannot be changed on this server. {account} and {region}
 // are replaced by those of the caller.
 func always(name, xml string) action {
-	return ask(name, noteConstant, func(_ *model.Question, s *Server, c *Call) (result, error) {
+	return untypedAction(name, noteConstant, func(_ *model.UntypedAction, s *Server, c *Call) (result, error) {
 		return fixed(strings.NewReplacer("{account}", c.Account(), "{region}", s.cfg.Region).Replace(xml)), nil
 	})
 }
 
 // never returns the row of an action that reads a single resource which this server never has. The action returns an error.
 func never(name, code, message string) action {
-	return ask(name, noteEmpty, func(*model.Question, *Server, *Call) (result, error) { return nil, queryerr.New(code, "%s", message) })
+	return untypedAction(name, noteEmpty, func(*model.UntypedAction, *Server, *Call) (result, error) {
+		return nil, queryerr.New(code, "%s", message)
+	})
 }
 
-func ask(name, note string, answer func(*model.Question, *Server, *Call) (result, error)) action {
+func untypedAction(name, note string, respond func(*model.UntypedAction, *Server, *Call) (result, error)) action {
 	return action{name: name, note: note, run: func(ctx context.Context, s *Server, c *Call) (result, error) {
-		q, ok := model.QuestionOf(name)
+		q, ok := model.LookupUntyped(name)
 		if !ok {
-			return nil, errs.New(errs.Internal, "", "the model has no question %s", name)
+			return nil, errs.New(errs.Internal, "", "the model does not describe the action %s", name)
 		}
 		d := query.NewDecoder(c.form)
 		c.common = q.DecodeQuery(d, d.Root())
@@ -79,7 +81,7 @@ func ask(name, note string, answer func(*model.Question, *Server, *Call) (result
 		if err := c.dryRun(nil); err != nil {
 			return nil, err
 		}
-		return answer(q, s, c)
+		return respond(q, s, c)
 	}}
 }
 

@@ -68,7 +68,7 @@ func (s *Server) describeExportImageTasks(ctx context.Context, c *Call, in *mode
 	page, next, err := listing[model.ExportImageTask]{
 		items: items, id: func(t *model.ExportImageTask) string { return *t.ExportImageTaskId }, kind: ids.ExportImageTask,
 		asked: in.ExportImageTaskIds, filters: exportFilters,
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeExportImageTasksResult{ExportImageTasks: page, NextToken: next}, err
 }
 
@@ -121,11 +121,11 @@ func (s *Server) describeStoreImageTasks(ctx context.Context, c *Call, in *model
 	}
 	page, next, err := listing[model.StoreImageTaskResult]{
 		items: items, id: func(t *model.StoreImageTaskResult) string { return *t.AmiId }, filters: storeFilters,
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeStoreImageTasksResult{StoreImageTaskResults: page, NextToken: next}, err
 }
 
-// createRestoreImageTask makes an image of an object that CreateStoreImageTask has written.
+// createRestoreImageTask creates an image from an object that CreateStoreImageTask has written.
 func (s *Server) createRestoreImageTask(ctx context.Context, c *Call, in *model.CreateRestoreImageTaskRequest) (*model.CreateRestoreImageTaskResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "image")
 	if err != nil {

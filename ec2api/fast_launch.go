@@ -26,8 +26,8 @@ func encodeFastLaunch(img *records.Image) *fastLaunch {
 	}
 }
 
-// enableFastLaunch warms an image, for the instance type of the launch template if there is one. One saved machine serves any
-// number of launches, so the counts of the request are always met.
+// enableFastLaunch warms an image, for the instance type of the launch template if there is one. One saved VM serves
+// any number of launches, so the counts of the request are always met.
 func (s *Server) enableFastLaunch(ctx context.Context, c *Call, in *model.EnableFastLaunchRequest) (*model.EnableFastLaunchResult, error) {
 	id, instanceType := model.Val(in.ImageId), ""
 	if err := ids.Require(ids.Image, id); err != nil {
@@ -75,6 +75,6 @@ func (s *Server) describeFastLaunchImages(ctx context.Context, c *Call, in *mode
 		}
 		l.items = append(l.items, *item)
 	}
-	page, next, err := l.answer(c)
+	page, next, err := l.page(c)
 	return &model.DescribeFastLaunchImagesResult{FastLaunchImages: page, NextToken: next}, err
 }

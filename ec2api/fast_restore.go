@@ -61,7 +61,7 @@ func (s *Server) setFastRestores(ctx context.Context, c *Call, in *model.EnableF
 	return all, nil
 }
 
-// enableFastSnapshotRestores lets hosts keep copies of snapshots, so that volumes of them need not be filled.
+// enableFastSnapshotRestores lets hosts cache snapshots, so that volumes created from them need not be filled.
 func (s *Server) enableFastSnapshotRestores(ctx context.Context, c *Call, in *model.EnableFastSnapshotRestoresRequest) (*model.EnableFastSnapshotRestoresResult, error) {
 	out := &model.EnableFastSnapshotRestoresResult{Successful: []model.EnableFastSnapshotRestoreSuccessItem{}, Unsuccessful: []model.EnableFastSnapshotRestoreErrorItem{}}
 	all, err := s.setFastRestores(ctx, c, in, true, func(snapshot, zone, code, message string) {
@@ -77,7 +77,7 @@ func (s *Server) enableFastSnapshotRestores(ctx context.Context, c *Call, in *mo
 	return out, err
 }
 
-// disableFastSnapshotRestores takes that back. A copy stays as long as volumes lie on it.
+// disableFastSnapshotRestores turns fast restore off. A cached snapshot stays as long as volumes are layered on it.
 func (s *Server) disableFastSnapshotRestores(ctx context.Context, c *Call, in *model.DisableFastSnapshotRestoresRequest) (*model.DisableFastSnapshotRestoresResult, error) {
 	out := &model.DisableFastSnapshotRestoresResult{Successful: []model.DisableFastSnapshotRestoreSuccessItem{}, Unsuccessful: []model.DisableFastSnapshotRestoreErrorItem{}}
 	all, err := s.setFastRestores(ctx, c, (*model.EnableFastSnapshotRestoresRequest)(in), false, func(snapshot, zone, code, message string) {
@@ -109,6 +109,6 @@ func (s *Server) describeFastSnapshotRestores(ctx context.Context, c *Call, in *
 	c.common.MaxResults = countOrNil(model.Val(in.MaxResults)) // the model allows 0
 	page, next, err := listing[fastRestore]{
 		items: items, id: func(f *fastRestore) string { return *f.SnapshotId + *f.AvailabilityZone }, filters: fastRestoreFilters,
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeFastSnapshotRestoresResult{FastSnapshotRestores: page, NextToken: next}, err
 }

@@ -34,7 +34,7 @@ func (s *Server) storeFleet(ctx context.Context, c *Call, in *model.CreateFleetR
 	if err := errors.Join(copyMembers(&shown, in), copyMembers(&shown, out)); err != nil {
 		return err
 	}
-	shown.TargetCapacitySpecification.DefaultTargetCapacityType = new(onDemand) // the decoder admits no other, and drops it
+	shown.TargetCapacitySpecification.DefaultTargetCapacityType = new(onDemand) // the decoder accepts no other value, and drops this one
 	if f.Description, err = json.Marshal(shown); err != nil {
 		return err
 	}
@@ -86,12 +86,12 @@ func (s *Server) describeFleets(ctx context.Context, c *Call, in *model.Describe
 		}
 		l.items = append(l.items, f)
 	}
-	page, next, err := l.answer(c)
+	page, next, err := l.page(c)
 	return &model.DescribeFleetsResult{Fleets: page, NextToken: next}, err
 }
 
-// deleteFleets terminates the instances of fleets. The sender needs the permission for that too. The codes are those of the
-// EC2 User Guide, "Troubleshoot when a fleet fails to delete".
+// deleteFleets terminates the instances of fleets. The caller also needs permission to terminate them. The codes are
+// those of the EC2 User Guide, "Troubleshoot when a fleet fails to delete".
 func (s *Server) deleteFleets(ctx context.Context, c *Call, in *model.DeleteFleetsRequest) (*model.DeleteFleetsResult, error) {
 	out := &model.DeleteFleetsResult{SuccessfulFleetDeletions: []model.DeleteFleetSuccessItem{}, UnsuccessfulFleetDeletions: []model.DeleteFleetErrorItem{}}
 	var instances []string
@@ -132,7 +132,8 @@ func (s *Server) deleteFleets(ctx context.Context, c *Call, in *model.DeleteFlee
 	return out, nil
 }
 
-// terminateFor terminates instances, all or none, if the sender of another action may do that.
+// terminateFor terminates instances, all or none, as part of another action, if the caller is allowed to terminate
+// them.
 func (s *Server) terminateFor(ctx context.Context, c *Call, instances []string) error {
 	if len(instances) == 0 {
 		return nil

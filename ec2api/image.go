@@ -249,7 +249,7 @@ func (s *Server) describeImages(ctx context.Context, c *Call, in *model.Describe
 			items = append(items, encodeImage(img, tagged[img.ID]))
 		}
 	}
-	if len(in.ImageIds) > 0 { // for a while EC2 answers these with an empty list, which Ansible's ec2_ami waits for
+	if len(in.ImageIds) > 0 { // for a while EC2 returns an empty list for these IDs, which Ansible's ec2_ami waits for
 		gone, err := s.cfg.Images.Deregistered(ctx, c.Account())
 		if err != nil {
 			return nil, err
@@ -267,7 +267,7 @@ func (s *Server) describeImages(ctx context.Context, c *Call, in *model.Describe
 			deprecated := i.core.Deprecated != 0 && records.Time(i.core.Deprecated).Before(c.Time) && i.core.Account != c.Account()
 			return len(in.ImageIds) == 0 && (deprecated && !model.Val(in.IncludeDeprecated) || i.core.State == records.ImageDisabled && !model.Val(in.IncludeDisabled))
 		},
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}
@@ -297,7 +297,7 @@ func imageTags(specs []model.TagSpecification) (ofImage, ofSnapshots tags.Set, e
 	return ofImage, ofSnapshots, err
 }
 
-// createImage makes an image of an instance.
+// createImage creates an image from an instance.
 func (s *Server) createImage(ctx context.Context, c *Call, in *model.CreateImageRequest) (*model.CreateImageResult, error) {
 	id := model.Val(in.InstanceId)
 	if err := ids.Require(ids.Instance, id); err != nil {
@@ -335,7 +335,7 @@ func (s *Server) copyImage(ctx context.Context, c *Call, in *model.CopyImageRequ
 		Token: c.Token(), Source: id, Name: model.Val(in.Name), Description: model.Val(in.Description), Encryption: encryption(in.Encrypted, in.KmsKeyId),
 		CopyTags: model.Val(in.CopyImageTags), Tags: ofImage, SnapshotTags: ofSnapshots,
 	})
-	if errs.ReasonOf(err) == records.SnapshotNotFound { // the image is shared, and its snapshots are not
+	if errs.ReasonOf(err) == records.SnapshotNotFound { // the image is shared, but its snapshots are not
 		err = queryerr.New("InvalidRequest", "You do not have permission to access the storage of this ami")
 	}
 	return &model.CopyImageResult{ImageId: &made}, err

@@ -171,7 +171,7 @@ func (s *Server) disableImage(ctx context.Context, c *Call, in *model.DisableIma
 	return &model.DisableImageResult{Return: new(true)}, s.cfg.Images.EnableImage(ctx, c.Account(), id, false)
 }
 
-// enableImageDeprecation hides an image from the lists of other accounts, from a time on.
+// enableImageDeprecation hides an image from the lists of other accounts, starting at a given time.
 func (s *Server) enableImageDeprecation(ctx context.Context, c *Call, in *model.EnableImageDeprecationRequest) (*model.EnableImageDeprecationResult, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {
@@ -180,7 +180,7 @@ func (s *Server) enableImageDeprecation(ctx context.Context, c *Call, in *model.
 	return &model.EnableImageDeprecationResult{Return: new(true)}, s.cfg.Images.DeprecateImage(ctx, c.Account(), id, model.Val(in.DeprecateAt))
 }
 
-// disableImageDeprecation takes a deprecation back.
+// disableImageDeprecation cancels the deprecation of an image.
 func (s *Server) disableImageDeprecation(ctx context.Context, c *Call, in *model.DisableImageDeprecationRequest) (*model.DisableImageDeprecationResult, error) {
 	id := model.Val(in.ImageId)
 	if err := ids.Require(ids.Image, id); err != nil {

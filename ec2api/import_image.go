@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// importImage starts a task that makes an image from a disk image in S3.
+// importImage starts a task that creates an image from a disk image in S3.
 func (s *Server) importImage(ctx context.Context, c *Call, in *model.ImportImageRequest) (*model.ImportImageResult, error) {
 	switch {
 	case len(in.DiskContainers) == 0:
@@ -149,6 +149,6 @@ func (s *Server) describeImportImageTasks(ctx context.Context, c *Call, in *mode
 	page, next, err := listing[model.ImportImageTask]{
 		items: items, id: func(t *model.ImportImageTask) string { return model.Val(t.ImportTaskId) }, kind: ids.ImportImageTask,
 		asked: in.ImportTaskIds, filters: importFilters,
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeImportImageTasksResult{ImportImageTasks: page, NextToken: next}, err
 }

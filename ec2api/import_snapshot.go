@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// importSnapshot starts a task that makes a snapshot from a disk image in S3.
+// importSnapshot starts a task that creates a snapshot from a disk image in S3.
 func (s *Server) importSnapshot(ctx context.Context, c *Call, in *model.ImportSnapshotRequest) (*model.ImportSnapshotResult, error) {
 	disk := model.Val(in.DiskContainer)
 	location, err := diskLocation(disk.UserBucket, disk.Url)
@@ -65,6 +65,6 @@ func (s *Server) describeImportSnapshotTasks(ctx context.Context, c *Call, in *m
 	page, next, err := listing[model.ImportSnapshotTask]{
 		items: items, id: func(t *model.ImportSnapshotTask) string { return *t.ImportTaskId }, kind: ids.ImportSnapshotTask,
 		asked: in.ImportTaskIds, filters: snapshotImportFilters,
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeImportSnapshotTasksResult{ImportSnapshotTasks: page, NextToken: next}, err
 }

@@ -65,7 +65,7 @@ func (s *Server) encodeInstance(i *records.Instance, tagged tags.Set) *model.Ins
 	return (&instanceView{srv: s, core: i, tagged: tagged}).form()
 }
 
-// anyInstance returns what the forms of all instances begin with.
+// anyInstance returns the response fields that are the same for all instances.
 func anyInstance() *model.Instance {
 	return &model.Instance{
 		PrivateDnsName: new(""), PublicDnsName: new(""), ProductCodes: []model.ProductCode{}, EnaSupport: new(true), Hypervisor: new("xen"),
@@ -79,7 +79,8 @@ func anyInstance() *model.Instance {
 	}
 }
 
-// makeForm makes the form of an instance. It points into records and into Server.anyInstance, so nobody may write through its pointers.
+// makeForm builds the response structure of an instance. The structure points into records and into Server.anyInstance,
+// so callers must not write through its pointers.
 func (s *Server) makeForm(shown *instanceView) {
 	i, f := shown.core, new(*s.anyInstance)
 	shown.made = f
@@ -256,7 +257,7 @@ func (s *Server) describeInstances(ctx context.Context, c *Call, in *model.Descr
 	page, next, err := listing[instanceView]{
 		source: s.instanceSource(ctx, c), id: func(i *instanceView) string { return i.core.ID }, kind: ids.Instance, asked: in.InstanceIds,
 		filters: instanceFilters, exclusive: "instancesSet",
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}
@@ -301,7 +302,7 @@ func (r *reservations) EncodeXML(w *queryxml.Writer) {
 				r.cache.write(w, i)
 				w.Close("item")
 				if first {
-					w.Grow((w.Len() - begin) * r.instances * 9 / 8) // the others have about the same length
+					w.Grow((w.Len() - begin) * r.instances * 9 / 8) // the other instances have about the same length
 					first = false
 				}
 			}

@@ -251,7 +251,7 @@ func (s *Server) describeInstanceCreditSpecifications(ctx context.Context, c *Ca
 	}
 	page, next, err := listing[model.InstanceCreditSpecification]{
 		items: items, id: func(i *model.InstanceCreditSpecification) string { return model.Val(i.InstanceId) }, kind: ids.Instance, filters: creditFilters,
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeInstanceCreditSpecificationsResult{InstanceCreditSpecifications: page, NextToken: next}, err
 }
 
@@ -302,8 +302,8 @@ func (s *Server) modifyInstanceCreditSpecification(ctx context.Context, c *Call,
 	return out, nil
 }
 
-// ofOneInstance reports whether an error concerns one instance, so that the response can have it beside the successful
-// ones. Other errors fail the whole request.
+// ofOneInstance reports whether an error concerns one instance, so that the response can list it next to the successful
+// instances. Other errors fail the whole request.
 func ofOneInstance(err error) bool {
 	var own *queryerr.Error
 	if errors.As(err, &own) {

@@ -19,7 +19,8 @@ var profileAssociationFilters = filter.Set[model.IamInstanceProfileAssociation]{
 	"state":       func(a *model.IamInstanceProfileAssociation) []string { return nonEmpty(*a.State) },
 }}
 
-// passProfile returns the profile that a request names, if the sender may pass its role to an instance. It returns nil for nil.
+// passProfile returns the profile that a request names, if the caller may pass its role to an instance. It returns nil
+// if the request names no profile.
 func (s *Server) passProfile(ctx context.Context, c *Call, spec *model.IamInstanceProfileSpecification, instance string) (*records.Profile, error) {
 	if spec == nil {
 		return nil, nil
@@ -112,12 +113,12 @@ func (s *Server) describeIamInstanceProfileAssociations(ctx context.Context, c *
 	if err != nil {
 		return nil, err
 	}
-	page, next, err := l.answer(c)
+	page, next, err := l.page(c)
 	return &model.DescribeIamInstanceProfileAssociationsResult{IamInstanceProfileAssociations: page, NextToken: next}, err
 }
 
-// importer returns who reads and writes S3 for an import or an export: the role with a name, by default vmimport. If the
-// request names none and the account has no vmimport, it is the sender, unlike at AWS.
+// importer returns the principal that reads and writes S3 for an import or an export: the named role, by default
+// vmimport. If the request names no role and the account has no vmimport, the principal is the caller, unlike at AWS.
 func (s *Server) importer(ctx context.Context, c *Call, roleName *string) (iam.Principal, error) {
 	const service, usual = "vmie.amazonaws.com", "vmimport"
 	name := cmp.Or(model.Val(roleName), usual)

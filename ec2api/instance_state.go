@@ -164,13 +164,13 @@ func (s *Server) describeInstanceStatus(ctx context.Context, c *Call, in *model.
 	if !model.Val(in.IncludeAllInstances) {
 		l.hidden = func(i *statusView) bool { return i.core.State != records.Running }
 	}
-	page, next, err := l.answer(c)
+	page, next, err := l.page(c)
 	if err != nil {
 		return nil, err
 	}
 	out := &model.DescribeInstanceStatusResult{InstanceStatuses: []model.InstanceStatus{}, NextToken: next}
 	for n := range page {
-		if c.Version != "" && c.Version < defaultVersion { // older clients may take nested elements for those of the instance; boto does
+		if c.Version != "" && c.Version < defaultVersion { // older clients such as boto may mistake nested elements for elements of the instance
 			page[n].AttachedEbsStatus = nil
 		}
 		out.InstanceStatuses = append(out.InstanceStatuses, page[n].InstanceStatus)

@@ -21,7 +21,7 @@ func encodeInstanceType(t *instancetype.Type) model.InstanceTypeInfo {
 		SupportedRootDeviceTypes:     []string{"ebs"},
 		SupportedVirtualizationTypes: []string{"hvm"},
 		BareMetal:                    new(false),
-		Hypervisor:                   new("nitro"), // of the two that EC2 has, the one based on KVM
+		Hypervisor:                   new("nitro"), // of EC2's two hypervisors, the one based on KVM
 		ProcessorInfo:                &model.ProcessorInfo{SupportedArchitectures: t.Architectures},
 		VCpuInfo: &model.VCpuInfo{
 			DefaultVCpus: new(t.VCPUs), DefaultCores: new(t.Cores()), DefaultThreadsPerCore: new(t.ThreadsPerCore),
@@ -70,7 +70,7 @@ func (s *Server) describeInstanceTypes(_ context.Context, c *Call, in *model.Des
 	page, next, err := listing[model.InstanceTypeInfo]{
 		items: items, id: func(t *model.InstanceTypeInfo) string { return *t.InstanceType },
 		asked: in.InstanceTypes, absent: noInstanceType, filters: instanceTypeFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}
@@ -110,7 +110,7 @@ func (s *Server) describeInstanceTypeOfferings(_ context.Context, c *Call, in *m
 	page, next, err := listing[model.InstanceTypeOffering]{
 		items: items, filters: offeringFilters,
 		id: func(o *model.InstanceTypeOffering) string { return *o.InstanceType + "\x00" + *o.Location },
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

@@ -56,7 +56,7 @@ func (s *Server) describeInternetGateways(ctx context.Context, c *Call, in *mode
 	page, next, err := listing[model.InternetGateway]{
 		items: all, id: func(g *model.InternetGateway) string { return model.Val(g.InternetGatewayId) }, kind: ids.InternetGateway,
 		asked: in.InternetGatewayIds, filters: gatewayFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

@@ -100,7 +100,7 @@ func (s *Server) describeKeyPairs(ctx context.Context, c *Call, in *model.Descri
 			return queryerr.New(string(keypair.NotFound), "The key pair '%s' does not exist", errs.Clip(name))
 		}
 	}
-	if pairs, _, err = l.answer(c); err != nil {
+	if pairs, _, err = l.page(c); err != nil {
 		return nil, err
 	}
 	out := &model.DescribeKeyPairsResult{KeyPairs: make([]model.KeyPairInfo, len(pairs))}

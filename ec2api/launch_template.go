@@ -83,7 +83,8 @@ func copyMembers(to, from any) error {
 	return json.Unmarshal(text, to)
 }
 
-// newTemplateVersion returns the version that a request describes. As at AWS, what it names is looked for only at a launch.
+// newTemplateVersion returns the version that a request describes. As at AWS, the resources that it names are looked up
+// only at launch.
 func newTemplateVersion(c *Call) (launchtemplate.Version, error) {
 	data := c.params().Take("LaunchTemplateData")
 	_, err := launch.DecodeUserData(data["UserData"])
@@ -218,11 +219,12 @@ func (s *Server) describeLaunchTemplates(ctx context.Context, c *Call, in *model
 		}
 		l.asked = append(l.asked, byName[name])
 	}
-	page, next, err := l.answer(c)
+	page, next, err := l.page(c)
 	return &model.DescribeLaunchTemplatesResult{LaunchTemplates: page, NextToken: next}, err
 }
 
-// describedTemplates returns the template that a request names. If it names none and asks only for $Latest or $Default, it means all.
+// describedTemplates returns the template that a request names. If the request names none and asks only for $Latest or
+// $Default, it returns all templates.
 func (s *Server) describedTemplates(ctx context.Context, c *Call, versions []string) (refs []launchtemplate.Ref, _ error) {
 	r, err := c.params().TemplateRef(c.Account())
 	const how = "To describe the launch template data for all your launch templates, specify the version $Latest, $Default, or both. " +
@@ -276,11 +278,12 @@ func (s *Server) describeLaunchTemplateVersions(ctx context.Context, c *Call, in
 			l.items = append(l.items, *shown)
 		}
 	}
-	page, next, err := l.answer(c)
+	page, next, err := l.page(c)
 	return &model.DescribeLaunchTemplateVersionsResult{LaunchTemplateVersions: page, NextToken: next}, err
 }
 
-// getLaunchTemplateData returns what launches another instance like the given one, with addresses of its own.
+// getLaunchTemplateData returns template data for launching another instance like the given one, but with its own
+// addresses.
 func (s *Server) getLaunchTemplateData(ctx context.Context, c *Call, in *model.GetLaunchTemplateDataRequest) (*model.GetLaunchTemplateDataResult, error) {
 	found, err := s.instances(ctx, c, []string{model.Val(in.InstanceId)})
 	if err != nil {

@@ -43,9 +43,9 @@ type source[T any] struct {
 	candidates map[string]func(value string) []string
 }
 
-// answer returns the page of items that the request asks for, and the token of the next page. It looks up the IDs of the
+// page returns the page of items that the request asks for, and the token of the next page. It looks up the IDs of the
 // request, applies its filters and sorts the items.
-func (l listing[T]) answer(c *Call) (page []T, next *string, err error) {
+func (l listing[T]) page(c *Call) (page []T, next *string, err error) {
 	if len(l.asked) > 0 && l.exclusive != "" && c.common.MaxResults != nil {
 		return nil, nil, queryerr.Combination("The parameter %s cannot be used with the parameter maxResults", l.exclusive)
 	}
@@ -215,7 +215,7 @@ func (l listing[T]) cut(c *Call, items []T) ([]T, *string, error) {
 // that a token is only valid for the same request.
 const tokenSum = 12
 
-func questionSum(c *Call, id string) []byte {
+func requestSum(c *Call, id string) []byte {
 	h := sha256.New()
 	write := func(s string) {
 		h.Write(binary.BigEndian.AppendUint32(nil, uint32(len(s))))
@@ -234,7 +234,7 @@ func questionSum(c *Call, id string) []byte {
 }
 
 func sealToken(c *Call, id string) string {
-	return base64.RawURLEncoding.EncodeToString(append(questionSum(c, id), id...))
+	return base64.RawURLEncoding.EncodeToString(append(requestSum(c, id), id...))
 }
 
 func openToken(c *Call, token string) (id string, ok bool) {
@@ -243,5 +243,5 @@ func openToken(c *Call, token string) (id string, ok bool) {
 		return "", false
 	}
 	id = string(raw[tokenSum:])
-	return id, string(raw[:tokenSum]) == string(questionSum(c, id))
+	return id, string(raw[:tokenSum]) == string(requestSum(c, id))
 }

@@ -58,9 +58,9 @@ func (l listing[T]) streamed(handed *int) listing[T] {
 	return l
 }
 
-// TestStreams checks that a listing returns the same pages from a list of items and from a source. A source must not return
+// TestStreamedListingReturnsTheSamePages checks that a listing returns the same pages from a list of items and from a source. A source must not return
 // more than one item after the page, except where it cannot know that the page is complete.
-func TestStreams(t *testing.T) {
+func TestStreamedListingReturnsTheSamePages(t *testing.T) {
 	l := things(40)
 	id := func(n int) string { return fmt.Sprintf("vpc-%017x", n) }
 	hidden := func(s *string) bool { return strings.HasSuffix(*s, "3") }
@@ -100,9 +100,9 @@ func TestStreams(t *testing.T) {
 			}
 			text, pages := "", 0
 			for more := true; more; more = c.common.NextToken != nil {
-				page, next, err := l.answer(c)
+				page, next, err := l.page(c)
 				if err != nil {
-					t.Fatalf("%s: %v", tc.name, err)
+					t.Fatalf("listing a page, case %s: %v", tc.name, err)
 				}
 				text += fmt.Sprintln(page, model.Val(next))
 				c.common.NextToken = next
@@ -119,13 +119,13 @@ func TestStreams(t *testing.T) {
 	}
 }
 
-func TestPages(t *testing.T) {
+func TestPaginationReturnsEveryItem(t *testing.T) {
 	l := things(23)
 	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "1"}}}
 	c.common.MaxResults = new(5)
 	var all []string
 	for range 10 {
-		page, next, err := l.answer(c)
+		page, next, err := l.page(c)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -141,11 +141,11 @@ func TestPages(t *testing.T) {
 	}
 }
 
-func TestTokensAreOfOneQuestion(t *testing.T) {
+func TestPageTokenIsBoundToItsRequest(t *testing.T) {
 	l := things(10)
 	c := &Call{Request: queryserver.Request{Action: "DescribeVpcs", Who: iam.Principal{AccountID: "1"}}}
 	c.common.MaxResults = new(5)
-	_, next, err := l.answer(c)
+	_, next, err := l.page(c)
 	if err != nil || next == nil {
 		t.Fatal(next, err)
 	}
@@ -156,19 +156,19 @@ func TestTokensAreOfOneQuestion(t *testing.T) {
 			common: model.Common{Filters: []model.Filter{{Name: new("id"), Values: []string{"*"}}}}},
 	} {
 		other.common.NextToken = next
-		if _, _, err := l.answer(&other); err == nil || queryerr.From(err).Code != queryerr.InvalidNextToken {
+		if _, _, err := l.page(&other); err == nil || queryerr.From(err).Code != queryerr.InvalidNextToken {
 			t.Errorf("another %s: %v", name, err)
 		}
 	}
 	for _, token := range []string{"x", "!", (*next)[1:], *next + "AAAA"} {
 		c.common.NextToken = &token
-		if _, _, err := l.answer(c); err == nil || queryerr.From(err).Code != queryerr.InvalidNextToken {
-			t.Errorf("%q: %v", token, err)
+		if _, _, err := l.page(c); err == nil || queryerr.From(err).Code != queryerr.InvalidNextToken {
+			t.Errorf("listing with the token %q: %v, want InvalidNextToken", token, err)
 		}
 	}
 }
 
-func TestNamedIDs(t *testing.T) {
+func TestRequestedIDsAreValidated(t *testing.T) {
 	l := things(3)
 	c := &Call{}
 	for _, tc := range []struct {
@@ -187,23 +187,23 @@ func TestNamedIDs(t *testing.T) {
 		l.asked, c.common.MaxResults = tc.asked, tc.max
 		handed := 0
 		streamed := l.streamed(&handed)
-		if _, _, serr := streamed.answer(c); tc.code != "" && (serr == nil || queryerr.From(serr).Message != tc.message) {
+		if _, _, serr := streamed.page(c); tc.code != "" && (serr == nil || queryerr.From(serr).Message != tc.message) {
 			t.Errorf("%v of a source: %v", tc.asked, serr)
 		}
-		page, _, err := l.answer(c)
+		page, _, err := l.page(c)
 		if tc.code == "" {
 			if err != nil || len(page) != 1 {
-				t.Errorf("%v: %v %v", tc.asked, page, err)
+				t.Errorf("listing the IDs %v = %v, %v, want one item", tc.asked, page, err)
 			}
 			continue
 		}
 		if err == nil || queryerr.From(err).Code != tc.code || queryerr.From(err).Message != tc.message {
-			t.Errorf("%v: %v", tc.asked, err)
+			t.Errorf("listing the IDs %v: %v, want %s: %s", tc.asked, err, tc.code, tc.message)
 		}
 	}
 }
 
-func TestTableIsOfTheModel(t *testing.T) {
+func TestActionTableMatchesTheModel(t *testing.T) {
 	if tab, err := newTable(&Server{}); err != nil || len(tab) < 625 || tab["DescribeRegions"].run == nil || tab["ModifyFleet"].run != nil {
 		t.Errorf("%d actions: %v", len(tab), err)
 	}

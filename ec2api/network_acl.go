@@ -93,7 +93,7 @@ func entry(cidr, v6, protocol, act *string, num *int, egress *bool, span *model.
 	return spec.Entry()
 }
 
-// createNetworkACL makes a network ACL.
+// createNetworkACL creates a network ACL.
 func (s *Server) createNetworkACL(ctx context.Context, c *Call, in *model.CreateNetworkAclRequest) (*model.CreateNetworkAclResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "network-acl")
 	if err != nil {
@@ -123,7 +123,7 @@ func (s *Server) describeNetworkAcls(ctx context.Context, c *Call, in *model.Des
 	}
 	page, next, err := listing[model.NetworkAcl]{
 		items: all, id: func(a *model.NetworkAcl) string { return model.Val(a.NetworkAclId) }, kind: ids.NetworkACL, asked: in.NetworkAclIds, filters: aclFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

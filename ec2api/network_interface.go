@@ -171,7 +171,7 @@ func (s *Server) describeNetworkInterfaces(ctx context.Context, c *Call, in *mod
 	page, next, err := listing[model.NetworkInterface]{
 		source: s.interfaceSource().source(ctx, s, c), id: func(n *model.NetworkInterface) string { return model.Val(n.NetworkInterfaceId) }, kind: ids.NetworkInterface,
 		asked: in.NetworkInterfaceIds, filters: filters, exclusive: "networkInterfaceIdSet",
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

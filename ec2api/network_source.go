@@ -26,7 +26,7 @@ const atOnce = 256
 func (n networkSource[R, T]) source(ctx context.Context, s *Server, c *Call) *source[T] {
 	walk := func(after string, yield func(T) bool) error {
 		return s.withTags(ctx, c, func(tagged *tags.Cursor) error {
-			size := 0 // all at once, so that they are from one moment
+			size := 0 // read all at once, for a consistent view
 			if c.common.MaxResults != nil || model.Val(c.common.NextToken) != "" {
 				size = atOnce
 			}

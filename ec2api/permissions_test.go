@@ -9,9 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/launch"
 )
 
-// TestPermissionsAreAWSs checks that each action is authorized on the resource types in AWS's reference: on all required
+// TestPermissionsMatchAWSReference checks that each action is authorized on the resource types in AWS's reference: on all required
 // ones, and on no others than those listed.
-func TestPermissionsAreAWSs(t *testing.T) {
+func TestPermissionsMatchAWSReference(t *testing.T) {
 	text, err := os.ReadFile("testdata/authorization.txt")
 	if err != nil {
 		t.Fatal(err)

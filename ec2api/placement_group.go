@@ -100,7 +100,7 @@ func (s *Server) describePlacementGroups(ctx context.Context, c *Call, in *model
 		}
 		l.asked = append(l.asked, groups[n].ID)
 	}
-	page, _, err := l.answer(c)
+	page, _, err := l.page(c)
 	return &model.DescribePlacementGroupsResult{PlacementGroups: page}, err
 }
 

@@ -17,7 +17,7 @@ func (s *Server) listBin(ctx context.Context, c *Call, kind ids.Kind, asked []st
 	if err != nil {
 		return nil, nil, err
 	}
-	return listing[recyclebin.Item]{items: all, id: func(x *recyclebin.Item) string { return x.ID }, kind: kind, asked: asked}.answer(c)
+	return listing[recyclebin.Item]{items: all, id: func(x *recyclebin.Item) string { return x.ID }, kind: kind, asked: asked}.page(c)
 }
 
 func (s *Server) restoreFromBin(ctx context.Context, c *Call, kind ids.Kind, id *string) (recyclebin.Item, error) {

@@ -26,7 +26,7 @@ func (s *Server) describeRegions(_ context.Context, c *Call, in *model.DescribeR
 			return queryerr.New(queryerr.InvalidParameterValue, "Invalid region names: [%s]", errs.Clip(name))
 		},
 		filters: regionFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}
@@ -60,7 +60,7 @@ func (s *Server) describeAvailabilityZones(_ context.Context, c *Call, in *model
 		l.id, l.asked = func(z *model.AvailabilityZone) string { return model.Val(z.ZoneId) }, in.ZoneIds
 	}
 	var err error
-	if zones, _, err = l.answer(c); err != nil {
+	if zones, _, err = l.page(c); err != nil {
 		return nil, err
 	}
 	return &model.DescribeAvailabilityZonesResult{AvailabilityZones: zones}, nil

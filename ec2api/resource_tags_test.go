@@ -22,7 +22,7 @@ func TestTagsFor(t *testing.T) {
 	}
 	out := encodeTags(got)
 	if len(out) != 2 || *out[0].Key != "a" || *out[0].Value != "" || *out[1].Key != "b" || tagMap(out)["b"] != "2" {
-		t.Errorf("%v", got)
+		t.Errorf("tagsFor = %v, want the tags a (empty) and b=2, encoded in that order", got)
 	}
 	if none, err := tagsFor(nil, "vpc"); err != nil || encodeTags(none) != nil {
 		t.Errorf("none: %v %v", none, err)
@@ -41,7 +41,7 @@ func TestTagsFor(t *testing.T) {
 		{"reserved", []model.TagSpecification{spec("vpc", "aws:x", "1")}, queryerr.InvalidParameterValue},
 	} {
 		if _, err := tagsFor(tc.specs, "vpc"); err == nil || queryerr.From(err).Code != tc.code {
-			t.Errorf("%s: %v", tc.name, err)
+			t.Errorf("tagsFor, case %s: %v, want %s", tc.name, err, tc.code)
 		}
 	}
 }

@@ -34,7 +34,7 @@ type cachedInstance struct {
 // evictInterval is the interval between removals of unused entries. So an unused entry remains for at most twice this time.
 const evictInterval = 5 * time.Minute
 
-// instanceVersion is what the form of an instance is made from.
+// instanceVersion identifies the inputs from which the XML of an instance is built.
 type instanceVersion struct {
 	core    *records.Instance // a record is replaced when it changes, never modified
 	tagged  tags.Set

@@ -92,7 +92,7 @@ func target(spec *network.RouteSpec, gateway, nat *string, others ...*string) er
 	return nil
 }
 
-// createRouteTable makes a route table.
+// createRouteTable creates a route table.
 func (s *Server) createRouteTable(ctx context.Context, c *Call, in *model.CreateRouteTableRequest) (*model.CreateRouteTableResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "route-table")
 	if err != nil {
@@ -123,7 +123,7 @@ func (s *Server) describeRouteTables(ctx context.Context, c *Call, in *model.Des
 	page, next, err := listing[model.RouteTable]{
 		items: all, id: func(t *model.RouteTable) string { return model.Val(t.RouteTableId) }, kind: ids.RouteTable,
 		asked: in.RouteTableIds, filters: tableFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

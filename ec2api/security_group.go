@@ -205,7 +205,7 @@ func (p plainRule) specs(perms []model.IpPermission) ([]network.RuleSpec, error)
 	return nil, nil
 }
 
-// createSecurityGroup makes a security group.
+// createSecurityGroup creates a security group.
 func (s *Server) createSecurityGroup(ctx context.Context, c *Call, in *model.CreateSecurityGroupRequest) (*model.CreateSecurityGroupResult, error) {
 	tagged, err := tagsFor(in.TagSpecifications, "security-group")
 	if err != nil {
@@ -260,7 +260,7 @@ func (s *Server) describeSecurityGroups(ctx context.Context, c *Call, in *model.
 	default:
 		l.hidden = func(g *model.SecurityGroup) bool { return !named[model.Val(g.GroupId)] }
 	}
-	page, next, err := l.answer(c)
+	page, next, err := l.page(c)
 	if err != nil {
 		return nil, err
 	}

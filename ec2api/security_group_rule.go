@@ -213,7 +213,7 @@ func (s *Server) describeSecurityGroupRules(ctx context.Context, c *Call, in *mo
 	page, next, err := listing[model.SecurityGroupRule]{
 		items: rules, id: func(r *model.SecurityGroupRule) string { return model.Val(r.SecurityGroupRuleId) }, kind: ids.SecurityGroupRule,
 		asked: in.SecurityGroupRuleIds, filters: ruleFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

@@ -67,11 +67,11 @@ func (s *Server) describeSnapshots(ctx context.Context, c *Call, in *model.Descr
 	page, next, err := listing[model.Snapshot]{
 		items: items, id: func(p *model.Snapshot) string { return *p.SnapshotId }, kind: ids.Snapshot, asked: in.SnapshotIds, filters: snapshotFilters,
 		hidden: func(p *model.Snapshot) bool { return !wanted[*p.SnapshotId] }, exclusive: "snapshotSet",
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeSnapshotsResult{Snapshots: page, NextToken: next}, err
 }
 
-// createSnapshot makes a snapshot of a volume.
+// createSnapshot creates a snapshot of a volume.
 func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSnapshotRequest) (*model.Snapshot, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
@@ -88,7 +88,7 @@ func (s *Server) createSnapshot(ctx context.Context, c *Call, in *model.CreateSn
 	return new(encodeSnapshot(all[0], tagged, c.Time)), nil
 }
 
-// createSnapshots makes snapshots of an instance's volumes at one instant.
+// createSnapshots creates snapshots of an instance's volumes at the same point in time.
 func (s *Server) createSnapshots(ctx context.Context, c *Call, in *model.CreateSnapshotsRequest) (*model.CreateSnapshotsResult, error) {
 	of := model.Val(in.InstanceSpecification)
 	if err := cmp.Or(ids.Require(ids.Instance, model.Val(of.InstanceId)), ids.Require(ids.Volume, of.ExcludeDataVolumeIds...)); err != nil {
@@ -143,7 +143,7 @@ func (s *Server) checkSourceRegion(region *string) error {
 	return nil
 }
 
-// deleteSnapshot deletes a snapshot that is not locked and that no image has.
+// deleteSnapshot deletes a snapshot that is not locked and that no image uses.
 func (s *Server) deleteSnapshot(ctx context.Context, c *Call, in *model.DeleteSnapshotRequest) (*model.Done, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {

@@ -41,7 +41,7 @@ func (s *Server) describeSnapshotAttribute(ctx context.Context, c *Call, in *mod
 	return &model.DescribeSnapshotAttributeResult{SnapshotId: &id, CreateVolumePermissions: list}, nil
 }
 
-// modifySnapshotAttribute changes who may use a snapshot. Requests say so in the same two ways as for images.
+// modifySnapshotAttribute changes who may use a snapshot. Requests specify that in the same two ways as for images.
 func (s *Server) modifySnapshotAttribute(ctx context.Context, c *Call, in *model.ModifySnapshotAttributeRequest) (*model.Done, error) {
 	id := model.Val(in.SnapshotId)
 	if err := ids.Require(ids.Snapshot, id); err != nil {
@@ -140,7 +140,7 @@ func (s *Server) describeLockedSnapshots(ctx context.Context, c *Call, in *model
 	page, next, err := listing[model.LockedSnapshotsInfo]{
 		items: items, id: func(l *model.LockedSnapshotsInfo) string { return *l.SnapshotId }, kind: ids.Snapshot, asked: in.SnapshotIds, filters: lockFilters,
 		hidden: func(l *model.LockedSnapshotsInfo) bool { return l.LockCreatedOn == nil || *l.OwnerId != c.Account() },
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeLockedSnapshotsResult{Snapshots: page, NextToken: next}, err
 }
 
@@ -206,6 +206,6 @@ func (s *Server) describeSnapshotTierStatus(ctx context.Context, c *Call, _ *mod
 	page, next, err := listing[model.SnapshotTierStatus]{
 		items: items, id: func(t *model.SnapshotTierStatus) string { return *t.SnapshotId }, filters: tierFilters,
 		hidden: func(t *model.SnapshotTierStatus) bool { return *t.OwnerId != c.Account() },
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeSnapshotTierStatusResult{SnapshotTierStatuses: page, NextToken: next}, err
 }

@@ -34,7 +34,7 @@ var subnetFilters = filter.Set[model.Subnet]{
 	Tags: func(x *model.Subnet) map[string]string { return tagMap(x.Tags) },
 }
 
-// createSubnet makes a subnet.
+// createSubnet creates a subnet.
 func (s *Server) createSubnet(ctx context.Context, c *Call, in *model.CreateSubnetRequest) (*model.CreateSubnetResult, error) {
 	if err := noIPAM(in.Ipv4IpamPoolId, in.Ipv6IpamPoolId); err != nil {
 		return nil, err
@@ -103,7 +103,7 @@ func (s *Server) describeSubnets(ctx context.Context, c *Call, in *model.Describ
 	}
 	page, next, err := listing[model.Subnet]{
 		items: subnets, id: func(n *model.Subnet) string { return model.Val(n.SubnetId) }, kind: ids.Subnet, asked: in.SubnetIds, filters: subnetFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

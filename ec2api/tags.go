@@ -80,7 +80,7 @@ func (s *Server) describeTags(ctx context.Context, c *Call, in *model.DescribeTa
 	page, next, err := listing[model.TagDescription]{
 		source: s.tagSource(ctx, c), filters: tagFilters,
 		id: func(t *model.TagDescription) string { return *t.ResourceId + tagSeparator + *t.Key },
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

@@ -78,7 +78,7 @@ func (s *Server) describeVolumes(ctx context.Context, c *Call, in *model.Describ
 	page, next, err := listing[model.Volume]{
 		items: all, id: func(v *model.Volume) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds, filters: volumeFilters,
 		exclusive: "volumeSet",
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}
@@ -155,14 +155,14 @@ func (s *Server) describeVolumeStatus(ctx context.Context, c *Call, in *model.De
 	page, next, err := listing[model.VolumeStatusItem]{
 		items: items, id: func(v *model.VolumeStatusItem) string { return *v.VolumeId }, kind: ids.Volume, asked: in.VolumeIds,
 		filters: volumeStatusFilters, exclusive: "volumeSet",
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}
 	return &model.DescribeVolumeStatusResult{VolumeStatuses: page, NextToken: next}, nil
 }
 
-// createVolume makes an empty volume, or one with the content of a snapshot.
+// createVolume creates an empty volume, or a volume with the content of a snapshot.
 func (s *Server) createVolume(ctx context.Context, c *Call, in *model.CreateVolumeRequest) (*model.Volume, error) {
 	if in.AvailabilityZone == nil && in.AvailabilityZoneId == nil {
 		return nil, queryerr.Missing("AvailabilityZone")
@@ -213,7 +213,7 @@ func (s *Server) attachVolume(ctx context.Context, c *Call, in *model.AttachVolu
 	return encodeAttachedVolume(instance, &disk), err
 }
 
-// detachVolume detaches a volume. Force takes it from a guest that does not answer.
+// detachVolume detaches a volume. Force detaches it even if the guest does not respond.
 func (s *Server) detachVolume(ctx context.Context, c *Call, in *model.DetachVolumeRequest) (*model.VolumeAttachment, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
@@ -242,7 +242,7 @@ func (s *Server) modifyVolumeAttribute(ctx context.Context, c *Call, in *model.M
 	return done(s.cfg.Compute.SetAutoEnableIO(ctx, c.Account(), id, *in.AutoEnableIO.Value))
 }
 
-// enableVolumeIO has nothing to do for a volume that works, and can do nothing for another.
+// enableVolumeIO changes nothing: a working volume needs no action, and the call cannot repair an impaired volume.
 func (s *Server) enableVolumeIO(ctx context.Context, c *Call, in *model.EnableVolumeIORequest) (*model.Done, error) {
 	id := model.Val(in.VolumeId)
 	if err := ids.Require(ids.Volume, id); err != nil {
@@ -315,6 +315,6 @@ func (s *Server) describeVolumesModifications(ctx context.Context, c *Call, in *
 		absent: func(id string) error {
 			return queryerr.New("InvalidVolumeModification.NotFound", "Modification for volume '%s' does not exist.", id)
 		},
-	}.answer(c)
+	}.page(c)
 	return &model.DescribeVolumesModificationsResult{VolumesModifications: page, NextToken: next}, err
 }

@@ -44,7 +44,7 @@ func publicAccess() *model.BlockPublicAccessStates {
 	return &model.BlockPublicAccessStates{InternetGatewayBlockMode: new("off")}
 }
 
-// createVpc makes a VPC.
+// createVpc creates a VPC.
 func (s *Server) createVpc(ctx context.Context, c *Call, in *model.CreateVpcRequest) (*model.CreateVpcResult, error) {
 	if err := noIPAM(in.Ipv4IpamPoolId, in.Ipv6IpamPoolId); err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (s *Server) describeVpcs(ctx context.Context, c *Call, in *model.DescribeVp
 	}
 	page, next, err := listing[model.Vpc]{
 		items: vpcs, id: func(v *model.Vpc) string { return model.Val(v.VpcId) }, kind: ids.VPC, asked: in.VpcIds, filters: vpcFilters,
-	}.answer(c)
+	}.page(c)
 	if err != nil {
 		return nil, err
 	}

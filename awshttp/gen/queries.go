@@ -10,14 +10,14 @@ import (
 // readOnlyAction matches the names of actions that only read.
 var readOnlyAction = regexp.MustCompile(`^(Describe|Get|List|Search)`)
 
-// plainValue matches the values of enumerations that the text format for model.QuestionOf can contain.
+// plainValue matches the values of enumerations that the text format for model.LookupUntyped can contain.
 var plainValue = regexp.MustCompile(`^[\w.:-]+$`)
 
 // queries generates descriptions of the requests that have no Go types: those of all actions that only read and are not
-// implemented. The descriptions have the text format that model.QuestionOf parses.
+// implemented. The descriptions have the text format that model.LookupUntyped parses.
 func (g *generator) queries() string {
 	var b strings.Builder
-	b.WriteString("// queryText is what the model says of a question that has no types of its own.\nfunc queryText(action string) string {\nswitch action {\n")
+	b.WriteString("// queryText returns the description of a read-only action that has no Go types.\nfunc queryText(action string) string {\nswitch action {\n")
 	for _, a := range sortedKeys(g.Operations) {
 		op := g.Operations[a]
 		if !readOnlyAction.MatchString(a) || slices.Contains(g.built, a) {

@@ -4,5 +4,5 @@ package main
 
 import "testing"
 
-// TestScriptsThatMount runs the sessions that mount a file system, which not every user may do.
+// TestScriptsThatMount runs the scripts that mount a file system, which needs privileges.
 func TestScriptsThatMount(t *testing.T) { runScripts(t, "testdata/system") }

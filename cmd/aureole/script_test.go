@@ -26,12 +26,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// The test binary is the program too: scripts run it as "aureole".
+// The test binary also acts as the program: scripts run it as "aureole".
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"aureole": main})
 }
 
-// TestScripts runs the sessions in testdata: the program as people use it, from the command line.
+// TestScripts runs the scripts in testdata, which use the program from the command line as an operator would.
 func TestScripts(t *testing.T) { runScripts(t, "testdata") }
 
 func runScripts(t *testing.T, dir string) {
@@ -42,7 +42,7 @@ func runScripts(t *testing.T, dir string) {
 	testscript.Run(t, testscript.Params{
 		Dir: dir,
 		Setup: func(e *testscript.Env) error {
-			// Whatever the machine sets must not reach the program.
+			// Settings from the environment of the test must not reach the program.
 			e.Setenv("AUREOLE_LISTEN", "127.0.0.1:0")
 			e.Setenv("AUREOLE_ADMIN_LISTEN", "127.0.0.1:0")
 			e.Setenv("AUREOLE_DATA", e.WorkDir+"/data")
@@ -96,7 +96,7 @@ func term(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(syscall.Kill(info.PID, syscall.SIGTERM))
 }
 
-// get DIR s3|admin PATH STATUS prints what the server on the data directory answers; PATH may be "POST PATH".
+// get DIR s3|admin PATH STATUS prints the response of the server on the data directory. PATH may be "POST PATH".
 func get(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 4 {
 		ts.Fatalf("usage: get DIR s3|admin [POST ]PATH STATUS")
@@ -115,7 +115,7 @@ func get(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(err)
 	fmt.Fprint(ts.Stdout(), body)
 	if strconv.Itoa(status) != args[3] {
-		ts.Fatalf("%s answered %d, want %s\n%s", path, status, args[3], body)
+		ts.Fatalf("%s responded %d, want %s\n%s", path, status, args[3], body)
 	}
 }
 
@@ -137,7 +137,7 @@ func fetch(url, method string) (int, string, error) {
 	return resp.StatusCode, string(body), err
 }
 
-// unprivileged COMMAND… runs a command that no permission is overlooked for, whoever runs the tests.
+// unprivileged COMMAND… runs a command that is subject to file permissions, even if root runs the tests.
 func unprivileged(ts *testscript.TestScript, neg bool, args []string) {
 	if len(args) == 0 {
 		ts.Fatalf("usage: unprivileged COMMAND...")
@@ -150,7 +150,7 @@ func unprivileged(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// random FILE SIZE COUNT writes COUNT files FILE1, FILE2, … of SIZE bytes that differ.
+// random FILE SIZE COUNT writes COUNT files FILE1, FILE2, … of SIZE bytes, each with different content.
 func random(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 3 {
 		ts.Fatalf("usage: random FILE SIZE COUNT")

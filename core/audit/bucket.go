@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/object"
 )
 
-// Buckets tells who owns a bucket.
+// Buckets looks up the owner of a bucket.
 type Buckets interface {
 	Owner(ctx context.Context, bucket string) (object.Owner, error)
 }

@@ -36,7 +36,7 @@ func (l *Log) deliverAccount(ctx context.Context, account string, put Put) error
 	var done Position
 	cursor := filepath.Join(l.dir, account, "delivered")
 	if text, err := os.ReadFile(cursor); err != nil || json.Unmarshal(text, &done) != nil {
-		done = Position{} // better twice than never
+		done = Position{} // delivering twice is better than not delivering
 	}
 	for _, end := range l.files(account) {
 		if end.File < done.File || end.Position == done || end.Offset == 0 {
@@ -52,7 +52,7 @@ func (l *Log) deliverAccount(ctx context.Context, account string, put Put) error
 		if err := deliver(ctx, data, put); err != nil {
 			return fmt.Errorf("audit: %w", err)
 		}
-		text, _ := json.Marshal(end.Position) // numbers cannot fail
+		text, _ := json.Marshal(end.Position) // encoding numbers cannot fail
 		if err = os.WriteFile(cursor+".tmp", text, 0o600); err == nil {
 			err = os.Rename(cursor+".tmp", cursor)
 		}

@@ -41,10 +41,10 @@ type Log struct {
 type accountFiles struct {
 	files   []file // oldest first
 	used    int64
-	growing bool // the last file is of this run, so it ends with a whole line
+	growing bool // this process wrote the last file, so the file ends with a whole line
 }
 
-// file is a file and its end.
+// file identifies a log file and the offset of its end.
 type file struct {
 	path string
 	Position
@@ -53,7 +53,7 @@ type file struct {
 // Position is a place between two records.
 type Position struct{ File, Offset int64 }
 
-// Open opens a log of about size bytes. The directory is made with the first record.
+// Open opens a log of about size bytes. The directory is created with the first record.
 func Open(dir string, size int64) (*Log, error) {
 	l := &Log{
 		dir: dir, size: size, accounts: map[string]*accountFiles{}, open: map[string]*os.File{},
@@ -118,8 +118,8 @@ func (l *Log) write(account string, pieces [][]byte) error {
 	if err := l.trim(); err != nil {
 		return err
 	}
-	// A file is a small part of what its account may keep, because it is removed as a whole. Its number is the time in
-	// milliseconds, so numbers grow even if somebody has taken all files away.
+	// A file holds a small part of what its account may keep, because files are removed as a whole. A file's number is
+	// the time in milliseconds, so numbers grow even if somebody has removed all files.
 	d := l.filesOf(account)
 	if !d.growing || d.files[len(d.files)-1].Offset >= min(maxFile, max(d.used, l.size/int64(len(l.accounts)))/8) {
 		l.number = max(l.number+1, time.Now().UnixMilli())
@@ -140,7 +140,7 @@ func (l *Log) write(account string, pieces [][]byte) error {
 	if line = append(line, '\n'); cap(line) <= maxKeptLine {
 		l.line = line
 	}
-	if _, err := f.WriteAt(line, last.Offset); err != nil { // the next record overwrites what a full disk has cut
+	if _, err := f.WriteAt(line, last.Offset); err != nil { // the next record overwrites a record that a full disk has truncated
 		return err
 	}
 	n := int64(len(line))
@@ -148,7 +148,7 @@ func (l *Log) write(account string, pieces [][]byte) error {
 	return nil
 }
 
-// trim removes the oldest files of the accounts that have the most, until the log fits its size.
+// trim removes the oldest files of the accounts that use the most space, until the log fits its size.
 func (l *Log) trim() error {
 	for l.used > l.size {
 		d := slices.MaxFunc(slices.Collect(maps.Values(l.accounts)), func(a, b *accountFiles) int {
@@ -237,7 +237,7 @@ func (f file) read() ([]byte, error) {
 // Backward calls yield with the records of an account before a position, newest first, until it returns false. The zero
 // position means the end. yield also gets the text of the record and the position after it.
 func (l *Log) Backward(account string, before Position, yield func(r *Record, text []byte, after Position) bool) error {
-	mark := []byte(`"recipientAccountId":"` + account) // saves decoding the records of others
+	mark := []byte(`"recipientAccountId":"` + account) // avoids decoding the records of other accounts
 	for _, end := range slices.Backward(append(l.files(""), l.files(account)...)) {
 		if end.File == before.File {
 			end.Offset = min(end.Offset, before.Offset)

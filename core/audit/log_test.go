@@ -54,7 +54,7 @@ func TestLogKeepsTheNewestRecordsWithinItsSize(t *testing.T) {
 	}
 }
 
-func TestDeliveryGoesOnWhereItFailed(t *testing.T) {
+func TestDeliveryResumesWhereItFailed(t *testing.T) {
 	dir := t.TempDir()
 	var names []string
 	for i, result := range []error{nil, io.ErrClosedPipe, nil} {

@@ -1,12 +1,12 @@
-// Package audit keeps a record of each call of an API, in CloudTrail's format, in rotating files. It finds records
-// there and hands them on for a bucket.
+// Package audit keeps a record of each API call, in CloudTrail's format, in rotating files. It searches these records
+// and delivers them to a bucket.
 //
 // Guarantees: a record that was appended survives the end of the process. It survives a power cut once [Log.Sync] has
-// returned. The files stay within their size, by losing the oldest records of the account that has the most.
-// A damaged line costs only its own record.
+// returned. The files stay within their size limit by dropping the oldest records of the account that uses the most
+// space. A damaged line loses only its own record.
 //
-// The package needs a directory, and the object service only for [ToBucket]. It knows no protocol. Whoever
-// makes a record removes its secrets.
+// The package needs a directory, and the object service only for [ToBucket]. It knows no protocol. The code that
+// creates a record must remove secrets from it.
 package audit
 
 import (
@@ -39,8 +39,8 @@ type Record struct {
 	Category     string     `json:"eventCategory"`      // Management or Data
 }
 
-// Compact is a response in valid JSON without line breaks. Unlike a json.RawMessage it is not read again when it is
-// written.
+// Compact is a response in valid JSON without line breaks. Unlike a json.RawMessage, it is not parsed again when it is
+// encoded.
 type Compact []byte
 
 // marshal returns the line of a record in pieces, so that a large response is not copied.
@@ -56,12 +56,12 @@ func (r *Record) marshal() ([][]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	const member = `"responseElements":` // the last one, because parameters may have any names
+	const member = `"responseElements":` // the last occurrence, because parameters may have any name
 	at := bytes.LastIndex(line, []byte(member)) + len(member)
 	return [][]byte{line[:at], response, line[at+len("null"):]}, nil
 }
 
-// Identity is the sender of a call.
+// Identity identifies the caller.
 type Identity struct {
 	Type        string `json:"type"`
 	PrincipalID string `json:"principalId,omitempty"`

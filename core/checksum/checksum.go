@@ -10,8 +10,8 @@
 //   - The full-object CRC of a multipart object is computed from the CRCs and lengths of its parts alone;
 //     no part is read again.
 //
-// The package knows no request and no storage: which header wins and what is answered on a mismatch is
-// decided by the front end and by core/object.
+// The package knows nothing of requests or storage. The front end and core/object decide which header takes precedence
+// and how to respond to a mismatch.
 package checksum
 
 import (
@@ -68,7 +68,7 @@ const HeaderPrefix = "x-amz-checksum-"
 // MaxSize is the length of the longest digest (SHA-512).
 const MaxSize = sha512.Size
 
-// spec is what there is to know about one algorithm.
+// spec describes one algorithm.
 type spec struct {
 	name      string
 	header    string

@@ -27,8 +27,8 @@ func sum(a checksum.Algorithm, data []byte) []byte {
 	return h.Sum(nil)
 }
 
-// Known answers: the check values of the CRC catalogue ("123456789") and those of the hashes' specifications.
-func TestKnownAnswers(t *testing.T) {
+// The vectors are the check values of the CRC catalogue ("123456789") and the examples in the hashes' specifications.
+func TestPublishedVectors(t *testing.T) {
 	for _, tc := range []struct {
 		a    checksum.Algorithm
 		data string
@@ -54,7 +54,7 @@ func TestKnownAnswers(t *testing.T) {
 	}
 }
 
-func TestNames(t *testing.T) {
+func TestAlgorithmNamesAreParsed(t *testing.T) {
 	for _, a := range checksum.Algorithms() {
 		if h := a.New(); h.Size() != a.Size() || len(h.Sum(nil)) != a.Size() || len(h.Sum([]byte("x"))) != a.Size()+1 || a.Size() > checksum.MaxSize {
 			t.Errorf("%v: size %d, hasher %d", a, a.Size(), h.Size())
@@ -88,7 +88,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-func TestTypes(t *testing.T) {
+func TestChecksumTypesOfAlgorithms(t *testing.T) {
 	const c, f = checksum.Composite, checksum.FullObject
 	for a, allowed := range map[checksum.Algorithm][]checksum.Type{
 		checksum.CRC32: {c, f}, checksum.CRC32C: {c, f}, checksum.CRC64NVME: {f}, checksum.SHA1: {c}, checksum.SHA256: {c},
@@ -118,7 +118,7 @@ func TestTypes(t *testing.T) {
 	}
 }
 
-func TestValues(t *testing.T) {
+func TestValuesRoundTripAndMalformedOnesAreRejected(t *testing.T) {
 	for _, a := range checksum.Algorithms() {
 		digest := sum(a, []byte("abc"))
 		for _, v := range []checksum.Value{
@@ -127,18 +127,18 @@ func TestValues(t *testing.T) {
 		} {
 			got, err := checksum.ParseValue(a, v.String())
 			if err != nil || !got.Equal(v) {
-				t.Errorf("%s: %+v, %v", v, got, err)
+				t.Errorf("ParseValue(%s) = %+v, %v, want the same value", v, got, err)
 			}
 		}
 		enc := checksum.Encode(digest)
 		for _, bad := range []string{"", enc[1:], enc + "=", enc + "-", enc + "-0", enc + "-01", enc + "-+1", enc + "-10001", enc + "-x", "-1",
 			"*" + enc[1:], enc[:len(enc)-1] + "\n", base64.StdEncoding.EncodeToString(append(digest, 0, 0, 0)), strings.Repeat("\n", len(enc))} {
 			if v, err := checksum.ParseValue(a, bad); !errors.Is(err, checksum.ErrMalformed) {
-				t.Errorf("%v %q: %v, %v", a, bad, v, err)
+				t.Errorf("ParseValue(%v, %q) = %v, %v, want ErrMalformed", a, bad, v, err)
 			}
 		}
 	}
-	// The unused bits of the last character must be zero: one digest has one spelling.
+	// The unused bits of the last character must be zero, so that each digest has exactly one encoding.
 	if _, err := checksum.Decode(checksum.CRC32, "AAAAAB=="); !errors.Is(err, checksum.ErrMalformed) {
 		t.Error(err)
 	}
@@ -150,7 +150,7 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// The CRC of a whole from those of its parts is that computed over all bytes, however it is cut.
+// Combining the CRCs of the parts gives the CRC of the whole object, however the object is split.
 func TestFullObjectOfParts(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for _, a := range []checksum.Algorithm{checksum.CRC32, checksum.CRC32C, checksum.CRC64NVME} {
@@ -176,7 +176,7 @@ func TestFullObjectOfParts(t *testing.T) {
 	}
 }
 
-// Lengths far beyond memory, against the definition: appending zeros one block at a time.
+// Combining is checked for lengths that do not fit in memory, against appending zeros one block at a time.
 func TestCombineLongLengths(t *testing.T) {
 	for _, a := range []checksum.Algorithm{checksum.CRC32, checksum.CRC32C, checksum.CRC64NVME} {
 		zeros := make([]byte, 1<<20)
@@ -218,13 +218,13 @@ func TestCompositeOfParts(t *testing.T) {
 		p1, p2 := sum(a, []byte("one")), sum(a, []byte("two"))
 		v, err := checksum.OfParts(a, checksum.Composite, []checksum.Part{{p1, 3}, {p2, 3}})
 		if err != nil || !bytes.Equal(v.Sum, sum(a, append(bytes.Clone(p1), p2...))) || !strings.HasSuffix(v.String(), "-2") {
-			t.Errorf("%v: %v, %v", a, v, err)
+			t.Errorf("composite %v of two parts = %v, %v, want the checksum of their checksums with the suffix -2", a, v, err)
 		}
 	}
 	for name, parts := range map[string][]checksum.Part{"none": nil, "short": {{Sum: []byte{1}, Size: 1}}, "too many": make([]checksum.Part, checksum.MaxParts+1),
 		"negative": {{Sum: make([]byte, 4), Size: -1}}} {
 		if _, err := checksum.OfParts(checksum.CRC32, checksum.FullObject, parts); !errors.Is(err, checksum.ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("OfParts, case %s: %v, want ErrMalformed", name, err)
 		}
 	}
 }

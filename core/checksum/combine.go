@@ -8,7 +8,7 @@ import (
 	"github.com/minio/crc64nvme"
 )
 
-// Part is what an object's value needs to know of one part.
+// Part holds the data of one part that is needed to compute the checksum of the object.
 type Part struct {
 	Sum  []byte
 	Size int64
@@ -106,7 +106,8 @@ func (c *combiner) power(n int64) uint64 {
 	return p
 }
 
-// mul returns a·b mod P. Masks stand for branches: the bits are random and would mispredict.
+// mul returns a·b mod P. It uses masks instead of branches, because the bits are random and branches would be
+// mispredicted.
 func (c *combiner) mul(a, b uint64) uint64 {
 	var p uint64
 	a <<= 64 - c.width // the coefficient of x^0 is now the highest bit of the word

@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/checksum/md5batch"
 )
 
-// stride is how much of a write goes through one hasher before the next one sees it: small enough that
-// the second hasher finds the bytes in the first-level cache, large enough for wide instructions.
+// stride is how many bytes of a write go through one hasher before the next hasher gets them. It is small enough that
+// the second hasher finds the bytes in the first-level cache, and large enough for wide instructions.
 const stride = 16 << 10
 
 // MultiHasher computes MD5 (the ETag) and any set of algorithms over one stream in one pass. It is an
@@ -20,7 +20,7 @@ type MultiHasher struct {
 	n    int64
 }
 
-// NewMultiHasher makes a hasher of MD5, when etag is set, and of algs; None and repeated ones are ignored.
+// NewMultiHasher returns a hasher for algs, and for MD5 if etag is set. None and repeated algorithms are ignored.
 func NewMultiHasher(etag bool, algs ...Algorithm) *MultiHasher {
 	m := &MultiHasher{}
 	if etag {

@@ -41,8 +41,8 @@ func ParseType(s string) (Type, error) {
 	return NoType, fmt.Errorf("%w: %q", ErrUnknownType, clip(s))
 }
 
-// Allows reports whether a multipart object may carry a value of a with type t. (An object of one
-// piece always carries FullObject, with every algorithm.)
+// Allows reports whether a multipart object may have a checksum of algorithm a with type t. (A single-part object
+// always has FullObject, with every algorithm.)
 func (a Algorithm) Allows(t Type) bool {
 	if !a.Valid() {
 		return false
@@ -50,8 +50,9 @@ func (a Algorithm) Allows(t Type) bool {
 	return t == Composite && specs[a].composite || t == FullObject && specs[a].full
 }
 
-// MultipartType is the type of a multipart upload that asks for a with type asked: asked itself when a
-// allows it, the default when nothing was asked (COMPOSITE, but FULL_OBJECT for CRC64NVME), else ErrType.
+// MultipartType returns the checksum type of a multipart upload that requests the algorithm a with the type asked. That
+// is asked if a allows it, or the default if no type was requested (COMPOSITE, but FULL_OBJECT for CRC64NVME).
+// Otherwise it returns ErrType.
 func (a Algorithm) MultipartType(asked Type) (Type, error) {
 	switch {
 	case !a.Valid():

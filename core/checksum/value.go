@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// MaxParts is the most parts a composite value may name.
+// MaxParts is the maximum number of parts in a composite value.
 const MaxParts = 10_000
 
 // Value is a checksum of an object or part.
@@ -22,7 +22,7 @@ type Value struct {
 // IsZero reports whether v is no checksum at all.
 func (v Value) IsZero() bool { return v.Algorithm == None }
 
-// String is v as headers and XML carry it: base64, and "-N" behind a composite one.
+// String returns v in the form of headers and XML: base64, followed by "-N" for a composite value.
 func (v Value) String() string {
 	if v.Type == Composite {
 		return Encode(v.Sum) + "-" + strconv.Itoa(v.Parts)
@@ -35,7 +35,7 @@ func (v Value) Equal(w Value) bool {
 	return v.Algorithm == w.Algorithm && v.Type == w.Type && v.Parts == w.Parts && bytes.Equal(v.Sum, w.Sum)
 }
 
-// ParseValue reads a value as String writes it: a plain one is FullObject, one with "-N" Composite.
+// ParseValue parses the format of String. A plain value is FullObject, and a value with "-N" is Composite.
 func ParseValue(a Algorithm, s string) (Value, error) {
 	base, n, composite := strings.Cut(s, "-")
 	sum, err := Decode(a, base)
@@ -52,7 +52,8 @@ func ParseValue(a Algorithm, s string) (Value, error) {
 	return Value{Algorithm: a, Type: Composite, Parts: parts, Sum: sum}, nil
 }
 
-// Decode reads the base64 of a digest of a. Anything but exactly that digest's length is ErrMalformed.
+// Decode decodes a base64 digest of algorithm a. It returns ErrMalformed unless the digest has exactly the right
+// length.
 func Decode(a Algorithm, s string) ([]byte, error) {
 	if !a.Valid() {
 		return nil, fmt.Errorf("%w: %v", ErrUnknownAlgorithm, a)
@@ -60,7 +61,7 @@ func Decode(a Algorithm, s string) ([]byte, error) {
 	if len(s) != base64.StdEncoding.EncodedLen(a.Size()) {
 		return nil, fmt.Errorf("%w: %v of %d characters", ErrMalformed, a, len(s))
 	}
-	// DecodeString skips line breaks, which would make a second spelling of one value.
+	// DecodeString skips line breaks, which would allow a second encoding of the same value.
 	if strings.ContainsAny(s, "\r\n") {
 		return nil, fmt.Errorf("%w: %v with a line break", ErrMalformed, a)
 	}

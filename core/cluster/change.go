@@ -18,8 +18,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// ChangeNode drains, removes, promotes or cordons a node, or only plans that.
-// The commit of the roster decides; the coordinator and the leaders do the rest.
+// ChangeNode drains, removes, promotes or cordons a node, or only plans the change. The change takes effect with the
+// commit of the roster. The coordinator and the shard leaders then carry it out.
 func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) {
 	if c.HostOnly() {
 		return s.changeHostOnly(ctx, c)
@@ -67,7 +67,7 @@ func (s *Service) ChangeNode(ctx context.Context, c Change) (p Plan, err error) 
 	}
 	s.node.Peer().Refresh()
 	if change := s.ringChange(id, to); change != nil {
-		if _, err := s.ring.Change(ctx, change); !errors.Is(err, ring.ErrNoDevice) { // the coordinator may be faster
+		if _, err := s.ring.Change(ctx, change); !errors.Is(err, ring.ErrNoDevice) { // the coordinator may have changed the ring already
 			return p, RingError(err)
 		}
 	}
@@ -120,7 +120,7 @@ func (s *Service) checkChange(ctx context.Context, m membership.NodeInfo, to mem
 	return nil
 }
 
-// planJoin returns what another node with one disk would get.
+// planJoin returns the data that would move to a new node with one disk.
 func (s *Service) planJoin(ctx context.Context, c Change) (p Plan, err error) {
 	before, err := membership.ReadRoster(ctx, s.store)
 	if err != nil {
@@ -179,7 +179,7 @@ func (s *Service) planChange(
 	return p, nil
 }
 
-// ringChange returns what the ring needs for a node to be in a state; nil if that is nothing.
+// ringChange returns the change of the ring that a node's new state requires, or nil if it requires none.
 func (s *Service) ringChange(nodeID string, to membership.State) func(*ring.Builder) error {
 	devices := slices.DeleteFunc(slices.Clone(s.ring.Ring().All()), func(d ring.Device) bool {
 		return d.Node != nodeID || to != membership.Removed && (d.State == ring.Active) != (to == membership.Draining)

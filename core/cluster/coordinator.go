@@ -17,14 +17,15 @@ const (
 	pollInterval = time.Second
 	// computeOnlyRounds is the number of polls after which the coordinator asks the compute-only nodes too.
 	computeOnlyRounds = 5
-	// repairPause is the least time between two passes of the replicator that only errors of repairs have caused.
+	// repairPause is the minimum time between two passes of the replicator that are triggered only by failed repairs.
 	repairPause = 5 * time.Second
 
 	// The replicas of the store are compared an hour after a node has become the coordinator, and then once a day.
 	firstComparison, comparisonInterval = time.Hour, 24 * time.Hour
 )
 
-// coordinate runs the coordinator's jobs until ctx is done. Each term of office begins without any state.
+// coordinate runs the coordinator's jobs until ctx is done. A node starts without state each time it becomes the
+// coordinator.
 func (s *Service) coordinate(ctx context.Context) {
 	defer s.countsCurrent.Store(false)
 	var jobs sync.WaitGroup
@@ -62,7 +63,7 @@ func (s *Service) coordinate(ctx context.Context) {
 	}
 }
 
-// applyRoster drains the devices of draining nodes, and forgets the devices and leases of removed ones.
+// applyRoster drains the devices of draining nodes, and removes the devices and blob leases of removed nodes.
 func (s *Service) applyRoster(ctx context.Context) error {
 	r, err := membership.ReadRoster(ctx, s.store)
 	if err != nil {

@@ -47,8 +47,8 @@ func (s *Service) serveCommand(ctx context.Context, _ *peer.Conn, request []byte
 	return json.Marshal(r)
 }
 
-// forward passes a command to the first node that takes it. For the status that is the first one with a majority, if
-// any has.
+// forward passes a command to the first node that accepts it. For the status, it prefers the first node that has a
+// majority.
 func (s *Service) forward(ctx context.Context, c command) (r commandResult, err error) {
 	request, err := json.Marshal(c)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	membership "github.com/aureole-cloud/aureole/storage/cluster"
 )
 
-// RemoveFormerHosts gives up the other hosts of the cluster from which a single server was restored or recovered.
+// RemoveFormerHosts removes the other hosts of the cluster from which a single server was restored or recovered.
 func (s *Service) RemoveFormerHosts(ctx context.Context) error {
 	if !s.store.Alone() {
 		return nil
@@ -53,7 +53,7 @@ func (s *Service) describeHost(ctx context.Context, name string, h *records.Host
 		VCPUs: h.VCPUs, MemoryMiB: h.MemoryMiB, UsedVCPUs: h.UsedVCPUs, UsedMiB: h.UsedMiB, Volumes: len(volumes),
 		Instances: []HostInstance{},
 	}
-	if h.State == records.HostUp { // it is not empty before it has removed the files of those that have left
+	if h.State == records.HostUp { // a host is not empty until it has removed the files of volumes that have moved to other hosts
 		left, lerr := s.hosts.ObsoleteVolumes(ctx, h.ID)
 		shown.Volumes, verr = shown.Volumes+len(left), errors.Join(verr, lerr)
 	}
@@ -72,7 +72,7 @@ func (s *Service) hostLoad(ctx context.Context, nodeID string) (instances, volum
 	return len(h.Instances), h.Volumes, err
 }
 
-// changeHostOnly changes what a node does as a host, and leaves its votes and blobs.
+// changeHostOnly changes a node's role as a host, and leaves its votes and blobs unchanged.
 func (s *Service) changeHostOnly(ctx context.Context, c Change) (p Plan, err error) {
 	roster, err := membership.ReadRoster(ctx, s.store)
 	if err != nil {

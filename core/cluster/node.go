@@ -51,8 +51,8 @@ type NodeConfig struct {
 // Node is this server's membership in a cluster. A single server has a Node too, which stays idle until Invite is
 // called.
 //
-// The methods for the start are called in this order, because each needs a part that is opened after the previous one:
-// Join, Resume, OnConnect, Activate. The others are safe for concurrent use.
+// The startup methods must be called in this order, because each needs a part that is opened after the previous method:
+// Join, Resume, OnConnect, Activate. The other methods are safe for concurrent use.
 type Node struct {
 	cfg         NodeConfig
 	joined      bool // another server founded the cluster
@@ -107,8 +107,8 @@ func (n *Node) setRole(m *datadir.Membership) error {
 	return nil
 }
 
-// listen listens on address. If that is empty, it takes the address of the endpoint, or else the one by which this
-// machine reaches toward.
+// listen listens on address. If address is empty, it uses the address of the endpoint, or else the local address of the
+// route to toward.
 func (n *Node) listen(ctx context.Context, address, toward string) error {
 	if address == "" {
 		ip := n.cfg.EndpointIP
@@ -196,7 +196,7 @@ func (n *Node) OnConnect(f func(*membership.Node)) {
 	}
 }
 
-// Activate is the last step of a start. It tells the cluster that the node may vote from now on.
+// Activate is the last step of startup. It tells the cluster that the node may vote from now on.
 func (n *Node) Activate(ctx context.Context) error {
 	if p := n.Peer(); p != nil {
 		return p.Activate(ctx)
@@ -204,7 +204,7 @@ func (n *Node) Activate(ctx context.Context) error {
 	return nil
 }
 
-// Disconnect ends the node's part in the cluster, until the next start.
+// Disconnect disconnects the node from the cluster until the next start.
 func (n *Node) Disconnect() error {
 	if p := n.Peer(); p != nil {
 		return p.Close()

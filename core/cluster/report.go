@@ -12,13 +12,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// report is what a node says about itself.
+// report is the state that a node reports about itself.
 type report struct {
 	Version      string `json:"version"`
 	Started      int64  `json:"started"`           // differs after a restart
 	Failure      string `json:"failure,omitempty"` // of its store
-	RepairErrors int64  `json:"unmended"`          // grows when it cannot make a replica that is missing
-	// it is compute-only, and a node that has the store does not respond to it
+	RepairErrors int64  `json:"unmended"`          // grows when the node fails to repair a missing replica
+	// the node is compute-only, and a node that has the store does not respond to it
 	CutOff bool `json:"cutOff,omitempty"`
 
 	// Only the coordinator knows how many replicas are missing or misplaced in a version of the ring.
@@ -57,7 +57,7 @@ func (s *Service) serveReport(context.Context, *peer.Conn, []byte) ([]byte, erro
 	return json.Marshal(s.report())
 }
 
-// reports returns the reports of this node and of those others that respond, by their ids.
+// reports returns the reports of this node and of the other nodes that respond, by node id.
 func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo) map[string]report {
 	ctx, cancel := context.WithTimeout(ctx, 4*s.node.cfg.ElectionTimeout)
 	defer cancel()
@@ -74,7 +74,7 @@ func (s *Service) reports(ctx context.Context, nodes []membership.NodeInfo) map[
 				mu.Unlock()
 			}
 			if m.ComputeOnly && !s.node.ComputeOnly() && (r.Started == 0 || r.CutOff) {
-				_ = n.TellServers(ctx, m.ID) // again with the next report
+				_ = n.TellServers(ctx, m.ID) // retried with the next report
 			}
 		})
 	}

@@ -13,14 +13,14 @@ type Invitation struct {
 	Token   string        `json:"token,omitempty"`
 }
 
-// Status is the cluster as one node sees it. A server that is alone has no nodes.
+// Status is the state of the cluster as one node sees it. For a single server it lists no nodes.
 type Status struct {
 	Nodes        []NodeStatus `json:"members"`
 	Hosts        []HostStatus `json:"hosts,omitempty"`   // not known without a majority
 	Problem      string       `json:"problem,omitempty"` // why this node cannot serve requests
 	Tolerates    int          `json:"tolerates"`         // nodes that may fail now without stopping writes
 	Exposed      int          `json:"exposed"`           // partitions whose replicas the ring puts on one node
-	PendingVotes int          `json:"pendingVotes"`      // votes that are yet to be given or taken
+	PendingVotes int          `json:"pendingVotes"`      // votes that are still to be added or removed
 	PendingMoves int          `json:"pendingMoves"`      // replicas of partitions that later steps of the ring move
 	// replicas of blobs that are missing or misplaced; -1 if not known
 	PendingReplicas int64 `json:"pendingCopies"`
@@ -29,7 +29,7 @@ type Status struct {
 	Version kv.Version `json:"clusterVersion,omitempty"`
 }
 
-// NodeStatus is the state of a server of a cluster.
+// NodeStatus is the state of a node.
 type NodeStatus struct {
 	ID          string   `json:"id"`
 	Name        string   `json:"name"`
@@ -41,7 +41,7 @@ type NodeStatus struct {
 	Version     string   `json:"version,omitempty"`
 	Host        bool     `json:"host"`        // it runs instances
 	ComputeOnly bool     `json:"computeOnly"` // it stores no records and no blobs
-	Coordinator bool     `json:"coordinator"` // it does the background work that runs once
+	Coordinator bool     `json:"coordinator"` // it runs the background work that only one node of the cluster does
 	Votes       int      `json:"votes"`       // number of shards
 	Leads       int      `json:"leads"`
 	Devices     []uint16 `json:"devices"`
@@ -85,19 +85,19 @@ type Change struct {
 	Force bool   `json:"force,omitempty"`
 	Plan  bool   `json:"plan,omitempty"` // change nothing
 
-	InstancesOnly bool `json:"instancesOnly,omitempty"` // a drain leaves votes and blobs
+	InstancesOnly bool `json:"instancesOnly,omitempty"` // a drain leaves votes and blobs on the node
 
 	// For a join.
 	Zone   string  `json:"zone,omitempty"`
 	Weight float64 `json:"weight,omitempty"` // size of its disk in GiB; 0 is that of the largest device
 }
 
-// HostOnly reports whether the change leaves the votes and the blobs of the node.
+// HostOnly reports whether the change leaves the votes and the blobs of the node unchanged.
 func (c Change) HostOnly() bool {
 	return c.Verb == "cordon" || c.Verb == "drain" && c.InstancesOnly
 }
 
-// Plan is what a change moves, and what is left afterwards.
+// Plan describes what a change moves, and the state afterwards.
 type Plan struct {
 	Shards   int   `json:"shards"` // whose voters change
 	Moves    int   `json:"moves"`  // replicas of partitions

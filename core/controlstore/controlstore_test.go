@@ -32,7 +32,7 @@ func (t *text) UnmarshalMsg(b []byte) ([]byte, error) {
 	return rest, err
 }
 
-func TestRecords(t *testing.T) {
+func TestSchemaEncodesAndDecodesRecords(t *testing.T) {
 	const schema controlstore.Schema = 2
 	in := text("hello")
 	data := schema.Encode(&in)
@@ -101,7 +101,7 @@ func (s *store) Watch(ctx context.Context, shard kv.Shard, from kv.Index) (kv.Wa
 	return &watcher{w, cut}, nil
 }
 
-// cut makes all watches end as those do that fell too far behind, with the commits of meanwhile lost.
+// cut ends all watches as if they had fallen too far behind, so that they miss the commits in between.
 func (s *store) cut(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -143,7 +143,7 @@ func (s *store) commit(t *testing.T, b *kv.Batch) kv.Index {
 	return res.Index
 }
 
-// memory is the rows below "a." as a map.
+// memory holds the rows with the prefix "a." in a map.
 type memory struct {
 	mu   sync.Mutex
 	rows map[string]string
@@ -225,7 +225,7 @@ func TestFollowerListsAgainWhenItsWatchEnds(t *testing.T) {
 			s.cut(why)
 			index := s.put(t, "a.1", fmt.Sprint(i))
 			if err := f.Await(t.Context(), index); err != nil {
-				t.Fatalf("%v: %v", why, err)
+				t.Fatalf("Await after the watch ended with %v: %v, want success", why, err)
 			}
 			m.holds(t, map[string]string{"a.1": fmt.Sprint(i)})
 		}
@@ -257,7 +257,7 @@ func TestFollowRefusesRowsThatDoNotLoad(t *testing.T) {
 	}
 }
 
-// A cache that reads again whenever it is told to ends with what was written last, wherever its watch was cut.
+// A cache that reloads on every invalidation ends up with the last value written, no matter when its watch was cut.
 func TestInvalidateMissesNothing(t *testing.T) {
 	for _, why := range []error{kv.ErrCompacted, errors.New("the device stuttered")} {
 		s := openStore(t)

@@ -10,5 +10,5 @@ import (
 // WithDryRun returns a context under which changes are checked, but not committed.
 func WithDryRun(ctx context.Context) context.Context { return kv.WithDryRun(ctx) }
 
-// IsDryRun reports whether err says that a dry run has come as far as its commit.
+// IsDryRun reports whether err means that a dry run has reached its commit.
 func IsDryRun(err error) bool { return errors.Is(err, kv.ErrDryRun) }

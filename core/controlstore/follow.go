@@ -15,8 +15,9 @@ import (
 type Memory struct {
 	Prefix string // prefix of the rows
 	What   string // what the rows hold, for logs: "accounts"
-	// Load replaces the copy with the rows of a snapshot, whose last commit is index. If it fails, the copy must stay as
-	// it was. So it must close the iterator first, which tells an error from the end of the rows.
+	// Load replaces the copy with the rows of a snapshot, whose last commit is index. If Load fails, the copy must stay
+	// unchanged. So Load must close the iterator before it replaces the copy, because only closing distinguishes an
+	// error from the end of the rows.
 	Load func(rows kv.Iterator, index kv.Index) error
 	// Apply applies one commit. The commit may have changed only rows with other prefixes.
 	Apply func(kv.Event)

@@ -1,9 +1,8 @@
-// Package errs is the vocabulary of failure that core speaks: what was tried (Op), what class of
-// failure it was (Kind), which rule said so (Reason) and on what (Resource).
+// Package errs defines the errors of core: the operation (Op), the class of failure (Kind), the specific rule that
+// failed (Reason) and the affected resource (Resource).
 //
-// It knows no protocol: the front ends translate Kind and Reason into their own codes and statuses,
-// and they are the only place that does. Lower layers (storage, hypervisor, netfw) export their own
-// sentinels; core wraps them here.
+// The package knows no protocol. Only the front ends translate Kind and Reason into their own codes and statuses. Lower
+// layers (storage, hypervisor, netfw) export their own sentinel errors, which core wraps in an E.
 package errs
 
 import (
@@ -14,28 +13,28 @@ import (
 	"strings"
 )
 
-// Kind is the class of a failure: it decides the status of the answer and whether a retry can help.
+// Kind is the class of a failure. It determines the status of the response and whether a retry can help.
 type Kind uint8
 
 // The kinds.
 const (
 	Internal         Kind = iota // a bug or a broken invariant
-	Invalid                      // the request is wrong and will stay wrong
-	NotFound                     // what was named does not exist
-	Exists                       // what should be made exists already
-	Conflict                     // the state of the thing forbids it now, or a concurrent change won
+	Invalid                      // the request is invalid, and a retry will not help
+	NotFound                     // the named resource does not exist
+	Exists                       // the resource to create already exists
+	Conflict                     // the state of the resource forbids the operation now, or a concurrent change won
 	Precondition                 // a condition the caller set does not hold
 	NotModified                  // a condition of a read says the caller's copy is current
-	Denied                       // the principal may not
+	Denied                       // the principal lacks permission
 	Unauthenticated              // no principal could be established
-	TooLarge                     // beyond a limit of size
-	Limit                        // beyond a limit of count or a quota
-	RangeUnsatisfied             // the asked range lies outside
-	Unavailable                  // cannot now, may later: overload, no quorum, shutting down
+	TooLarge                     // a size limit is exceeded
+	Limit                        // a count limit or a quota is exceeded
+	RangeUnsatisfied             // the requested range is out of bounds
+	Unavailable                  // a retry may succeed later: overload, no quorum, shutting down
 	NoSpace                      // the devices are full
-	NotImplemented               // known, but not built
+	NotImplemented               // known, but not implemented
 	Corrupt                      // stored bytes do not match their checksum on any replica
-	Canceled                     // the caller went away or the deadline passed
+	Canceled                     // the caller cancelled or the deadline passed
 )
 
 var kindNames = [...]string{"internal", "invalid", "not found", "exists", "conflict", "precondition failed", "not modified",
@@ -54,14 +53,14 @@ func (k Kind) String() string {
 // the empty reason leaves the choice of code to the kind.
 type Reason string
 
-// E is a failure.
+// E is an error of core.
 type E struct {
-	Op       string // what was tried: "object.Put"
+	Op       string // the operation: "object.Put"
 	Kind     Kind
 	Reason   Reason
-	Resource string            // what it was about: bucket, key, instance id
+	Resource string            // the affected resource: bucket, key, instance id
 	Msg      string            // a sentence for the person who sent the request; may be empty
-	Detail   map[string]string // further named facts a protocol may show (the expected region, the actual size)
+	Detail   map[string]string // additional named values that a protocol may show (the expected region, the actual size)
 	Err      error             // the cause, never shown to clients
 }
 
@@ -90,7 +89,7 @@ func (e *E) Error() string {
 // Unwrap returns the cause.
 func (e *E) Unwrap() error { return e.Err }
 
-// New makes a failure of kind k by rule r with a message for the client.
+// New returns an error of kind k with the reason r and a message for the client.
 func New(k Kind, r Reason, msg string, args ...any) *E {
 	if len(args) > 0 {
 		msg = fmt.Sprintf(msg, args...)
@@ -98,7 +97,7 @@ func New(k Kind, r Reason, msg string, args ...any) *E {
 	return &E{Kind: k, Reason: r, Msg: msg}
 }
 
-// Wrap gives err the kind k, unless it is an E already or the caller went away.
+// Wrap gives err the kind k, unless err is already an E or a cancellation by the caller.
 func Wrap(op string, k Kind, err error) error {
 	if err == nil {
 		return nil
@@ -113,14 +112,15 @@ func Wrap(op string, k Kind, err error) error {
 	return &E{Op: op, Kind: k, Err: err}
 }
 
-// On returns a copy of e about resource.
+// On returns a copy of e with its resource set.
 func (e *E) On(resource string) *E {
 	c := *e
 	c.Resource = resource
 	return &c
 }
 
-// KindOf is the kind of err: Internal for an error that is no E, Canceled for a context's.
+// KindOf returns the kind of err. That is Canceled for the error of a context, and Internal for any other error that is
+// not an E.
 func KindOf(err error) Kind {
 	var e *E
 	switch {
@@ -132,7 +132,7 @@ func KindOf(err error) Kind {
 	return Internal
 }
 
-// ReasonOf is the reason of err, or empty.
+// ReasonOf returns the reason of err, or "".
 func ReasonOf(err error) Reason {
 	var e *E
 	if errors.As(err, &e) {

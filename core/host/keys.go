@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// Keys provides the keys of the metadata service. They outlast a restart, and all hosts of a cluster have the same.
+// Keys provides the keys of the metadata service. The keys survive a restart, and are the same on all hosts of a
+// cluster.
 type Keys struct {
 	Dir *datadir.Dir
 
@@ -30,8 +31,8 @@ func (k *Keys) TokenKey() ([]byte, error) {
 	return mac.Sum(nil), nil
 }
 
-// Identity returns the key and the certificate for identity documents of instances. They are made once and then
-// kept, so that the certificate stays valid for those who trust it.
+// Identity returns the key and the certificate for identity documents of instances. They are created once and then
+// kept, so that the certificate stays valid for clients that trust it.
 func (k *Keys) Identity() (*imds.Identity, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -4,8 +4,8 @@
 //
 // At any time the package can say why no instances run. A call for the agent fails at once while the agent is not open.
 //
-// The package needs a function that opens the two. It does not know which hypervisor that is, or anything about other
-// nodes.
+// The package needs a function that opens the hypervisor and the agent. It does not know which hypervisor is used, or
+// anything about other nodes.
 package host
 
 import (
@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// The least and the greatest wait between two attempts to open the agent.
+	// The minimum and maximum wait between two attempts to open the agent.
 	minBackoff, maxBackoff = 250 * time.Millisecond, 2 * time.Second
 	// startTimeout is how long the first attempt may keep the server from being ready.
 	startTimeout = 30 * time.Second

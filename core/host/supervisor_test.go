@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// part stands for both the agent and the hypervisor.
+// part is a fake of both the agent and the hypervisor.
 type part struct {
 	host.Agent
 	down   error

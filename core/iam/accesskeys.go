@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// AccessKey is an access key of a user. Secret is set only in the result of the call that made the key.
+// AccessKey is an access key of a user. Secret is set only in the result of the call that created the key.
 type AccessKey struct {
 	ID        string
 	Secret    Secret
@@ -48,8 +48,8 @@ func deleteKey(b *kv.Batch, id string) {
 	b.Delete([]byte(rowUsage + id))
 }
 
-// CreateAccessKey makes another access key for a user. The secret is returned only by this call. id and secret must both
-// be given, or both be empty; then they are generated.
+// CreateAccessKey creates another access key for a user. The secret is returned only by this call. id and secret must
+// both be given, or both be empty; then they are generated.
 func (s *Service) CreateAccessKey(ctx context.Context, account, name, id string, secret Secret) (key AccessKey, err error) {
 	if err := (CreateUserOptions{AccessKeyID: id, Secret: secret}).validate(name); err != nil {
 		return key, err

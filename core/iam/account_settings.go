@@ -29,7 +29,7 @@ func (a accountRecord) public() Account {
 	}
 }
 
-// updateAccount commits what f changes in an account.
+// updateAccount applies f to an account and commits the result.
 func (s *Service) updateAccount(ctx context.Context, op, id string, f func(*directory, *accountRecord) error) error {
 	return s.update(ctx, op, func(b *kv.Batch) error {
 		a, ok := s.mu.dir.accounts[id]
@@ -42,7 +42,7 @@ func (s *Service) updateAccount(ctx context.Context, op, id string, f func(*dire
 	})
 }
 
-// SetAlias sets or replaces the alias of an account. No two accounts have the same.
+// SetAlias sets or replaces the alias of an account. Aliases are unique across accounts.
 func (s *Service) SetAlias(ctx context.Context, account, alias string) error {
 	if CheckAccountID(alias) == nil {
 		return invalid("An account alias cannot be a number of 12 digits.")
@@ -80,7 +80,8 @@ func (s *Service) SetPasswordPolicy(ctx context.Context, account string, p *Pass
 	})
 }
 
-// SetTokenVersion records the version of session tokens that an account prefers. Both are the same with one region.
+// SetTokenVersion records the version of session tokens that an account prefers. With one region, both versions behave
+// the same.
 func (s *Service) SetTokenVersion(ctx context.Context, account string, version int) error {
 	return s.updateAccount(ctx, "iam.SetTokenVersion", account, func(_ *directory, a *accountRecord) error {
 		a.TokenVersion = version

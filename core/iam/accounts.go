@@ -11,12 +11,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// MaxAccounts is how many accounts CreateAccount lets a server have, closed ones included.
+// MaxAccounts is the maximum number of accounts that CreateAccount allows, including closed accounts.
 const MaxAccounts = 10000
 
-// CreateAccount makes an account in one commit: with a root that has no access key and the account's id as its name, and with a
-// role for administrators that trusts the account of the server's root. The error is of kind Exists if another account has the
-// e-mail address.
+// CreateAccount creates an account in one commit, with a root that has no access key and is named after the account's
+// id, and with a role for administrators that trusts the account of the server's root. The error is of kind Exists if
+// another account has the e-mail address.
 func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (made Account, err error) {
 	if err := cmp.Or(checkText("display name", name), checkText("e-mail address", email)); err != nil {
 		return made, err
@@ -31,7 +31,7 @@ func (s *Service) CreateAccount(ctx context.Context, name, email, role string) (
 				return exists("An account with the address", email)
 			}
 		}
-		a, err := s.newAccount(d, "", name, email, 0) // for an id that is free
+		a, err := s.newAccount(d, "", name, email, 0) // until an unused id is found
 		if err != nil {
 			return err
 		}
@@ -60,7 +60,8 @@ func (s *Service) Accounts(context.Context) []Account {
 	return all
 }
 
-// SetClosed closes an account or opens it again. The keys and sessions of a closed account are refused; its resources stay.
+// SetClosed closes or reopens an account. The keys and sessions of a closed account are refused, but its resources
+// remain.
 func (s *Service) SetClosed(ctx context.Context, id string, closed bool) error {
 	return s.updateAccount(ctx, "iam.SetClosed", id, func(d *directory, a *accountRecord) error {
 		switch {

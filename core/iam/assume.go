@@ -60,7 +60,7 @@ func (si *SessionIssuer) issueForRole(ctx context.Context, r *roleRecord, a *Ass
 	return si.issue(ctx, r.common(), session{Name: a.Session, SessionOptions: a.SessionOptions, Keys: keys}, a.Seconds)
 }
 
-// inherit adds what passes along a chain of sessions and cannot be changed: the source identity and transitive tags.
+// inherit adds the attributes that pass unchanged along a chain of sessions: the source identity and transitive tags.
 func (o *SessionOptions) inherit(from *SessionOptions) error {
 	if o.SourceIdentity = cmp.Or(o.SourceIdentity, from.SourceIdentity); from.SourceIdentity != "" && o.SourceIdentity != from.SourceIdentity {
 		return invalid("The source identity is already set for this assume role session")
@@ -91,8 +91,8 @@ func (o *SessionOptions) permissions(action string, given map[string][]string) (
 	return actions, keys
 }
 
-// checkTrusted returns the role that a asks for, if the sender may assume it. A service or a provider is passed as outsider.
-// The error does not say whether the role exists.
+// checkTrusted returns the role that a asks for, if the caller may assume it. A service or an identity provider is
+// passed as outsider. The error does not reveal whether the role exists.
 func (si *SessionIssuer) checkTrusted(a *AssumeRole, action string, outsider *policy.Principal) (*roleRecord, error) {
 	account, _ := SplitARN(a.Role)
 	si.iam.mu.RLock()
@@ -134,7 +134,7 @@ func trustError(d *Denial, outsider *policy.Principal) error {
 // ServiceRole asks for a session of a role for a service.
 type ServiceRole struct {
 	Service string // "ec2.amazonaws.com"
-	Account string // for which the service works; it must own the role
+	Account string // the account for which the service acts; it must own the role
 	Role    string // ARN
 	Session string
 	Seconds int                 // 0 means DefaultSession; the role's maximum does not apply
@@ -160,8 +160,8 @@ func errCrossAccountRole() error {
 	return errs.New(errs.Denied, AccessDenied, "Cross-account pass role is not allowed.")
 }
 
-// PassRole returns an error if a principal may not hand a role to a service. Otherwise it could do by the service what only the
-// role may do.
+// PassRole returns an error if a principal may not pass a role to a service. Without this check, the principal could
+// use the service to gain the role's permissions.
 func (s *Service) PassRole(ctx context.Context, who Principal, roleARN, service string, given map[string][]string) error {
 	if account, _ := SplitARN(roleARN); account != who.AccountID {
 		return errCrossAccountRole()
@@ -174,7 +174,8 @@ func (s *Service) PassRole(ctx context.Context, who Principal, roleARN, service 
 	return s.Authorize(ctx, Request{Principal: who, Action: "iam:PassRole", Resource: roleARN, Context: keys})
 }
 
-// SessionToken returns temporary credentials with the permissions of a user. They end with the access key that asked for them.
+// SessionToken returns temporary credentials with the permissions of a user. They are valid only as long as the access
+// key that requested them.
 func (si *SessionIssuer) SessionToken(ctx context.Context, who Principal, seconds int) (Credential, error) {
 	return si.issueForUser(ctx, &who, "GetSessionToken", session{}, seconds)
 }

@@ -23,8 +23,8 @@ func (d *directory) checkAttachable(account, arn string) error {
 	return nil
 }
 
-// AttachPolicy gives a user, a group or a role a managed policy of its account or of AWS. It is no error if it has the policy
-// already.
+// AttachPolicy attaches a managed policy of the account or of AWS to a user, a group or a role. Attaching a policy
+// again is not an error.
 func (s *Service) AttachPolicy(ctx context.Context, h Holder, arn string) error {
 	return change(ctx, s, h, func(d *directory, b *kv.Batch, r record) error {
 		h := r.common().holder()
@@ -36,7 +36,7 @@ func (s *Service) AttachPolicy(ctx context.Context, h Holder, arn string) error 
 	})
 }
 
-// DetachPolicy takes a managed policy away from its holder.
+// DetachPolicy detaches a managed policy from its holder.
 func (s *Service) DetachPolicy(ctx context.Context, h Holder, arn string) error {
 	return change(ctx, s, h, func(d *directory, b *kv.Batch, r record) error {
 		if !slices.Contains(d.attached(r.common().holder()), arn) {

@@ -23,8 +23,8 @@ const AccessDenied errs.Reason = "AccessDenied"
 //   - An explicit deny in any policy wins.
 //   - Otherwise, the root of an account may do everything with the resources of the account.
 //   - Within an account, it is enough that a policy of the user, of one of its groups or of the resource allows the
-//     request, or an access control list of the resource. That of the resource must name the principal or everybody: what
-//     it allows to its own account, the account still has to allow to its users.
+//     request, or an access control list of the resource. The resource policy must name the principal or everybody: if
+//     it only names its own account, the account must still allow the request to its users.
 //   - Across accounts, both the principal's side and the resource's side must allow it.
 //   - A permissions boundary and session policies limit what the principal's side allows.
 //   - Everything else is denied.
@@ -46,7 +46,7 @@ type evaluation struct {
 	Request
 	query policy.Request
 	docs  policy.Documents
-	facts map[string][]string // what Principal.Facts has returned
+	facts map[string][]string // cached result of Principal.Facts
 	seen  map[string][]string // if not nil, collects the keys that statements ask for
 	err   error               // of Existing
 
@@ -106,7 +106,7 @@ func (s *Service) policiesOf(p *Principal) (docs policy.Documents) {
 	return docs
 }
 
-// Values implements policy.Keys. The values that are known here replace those that the request claims.
+// Values implements policy.Keys. Values that the evaluation computes itself override the values in the request.
 func (e *evaluation) Values(key string) (values []string) {
 	if v, known := e.globalKey(key); !known {
 		values = e.requestKey(key)

@@ -13,8 +13,8 @@ import (
 // awsAccount stands for an account in the ARNs of AWS's managed policies.
 const awsAccount = "aws"
 
-// The documents mean what AWS's mean for the services that this server has. Statements about others are left out, since
-// every request of a user would have to be compared with them.
+// For the services that this server has, the documents have the same meaning as AWS's. Statements about other services
+// are omitted, because every request of a user would have to be compared with them.
 //
 //go:embed awspolicies.json
 var awsPoliciesJSON []byte
@@ -29,7 +29,7 @@ var awsPolicies = sync.OnceValue(func() (policies []*managedRecord) {
 	if err := json.Unmarshal(awsPoliciesJSON, &all); err != nil {
 		panic(fmt.Sprintf("iam: AWS's policies: %v", err)) // the file is part of the program
 	}
-	const since = 1423161600 // 2015-02-05, when AWS made most of them
+	const since = 1423161600 // 2015-02-05, when AWS created most of them
 	for _, p := range all {
 		doc, err := policy.Parse(p.Document, policy.Identity)
 		if err != nil {

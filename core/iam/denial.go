@@ -20,11 +20,11 @@ type Denial struct {
 	Resource   string
 	Explicit   bool                // a statement denies the request; otherwise none allows it
 	By         policy.Type         // the type of policy that denies it, or that does not allow it
-	Statements []policy.Match      // those about the action: first those that deny it, then those that allow it, then the rest
-	Context    map[string][]string // the condition keys that they looked at; nil for those that the request does not have
+	Statements []policy.Match      // statements that match the action: first those that deny, then those that allow, then the rest
+	Context    map[string][]string // the condition keys that the statements use; nil for keys that the request does not have
 }
 
-// DenialOf returns the cause of an error of Authorize, or nil if it has another.
+// DenialOf returns the Denial that caused an error of Authorize, or nil if the error has another cause.
 func DenialOf(err error) *Denial {
 	d, _ := errors.AsType[*Denial](err)
 	return d

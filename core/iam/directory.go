@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// directory holds the decoded rows and what follows from them. It is not safe for concurrent use: Service guards it with a
-// lock.
+// directory holds the decoded rows and the indexes derived from them. It is not safe for concurrent use: Service guards
+// it with a lock.
 type directory struct {
 	sealer   *Sealer
 	version  kv.Index // revision of rowVersion
@@ -32,10 +32,10 @@ type directory struct {
 	byARN    map[string]record
 
 	policies index[Holder, string, heldPolicy] // inline ones by name, attached ones by ARN
-	holders  index[attachment, Holder, bool]   // who has a managed policy attached
-	bounded  index[attachment, Holder, bool]   // who has it as the boundary
+	holders  index[attachment, Holder, bool]   // the entities that have a managed policy attached
+	bounded  index[attachment, Holder, bool]   // the entities that have it as their permissions boundary
 	docs     map[Holder][]*policy.Document     // inline and attached policies, parsed
-	stale    map[Holder]bool                   // whose docs compile has to update
+	stale    map[Holder]bool                   // the holders whose docs compile must update
 }
 
 // scope is a kind of entities in an account. Names are unique in it.
@@ -83,8 +83,8 @@ func newDirectory(s *Sealer) *directory {
 	return d
 }
 
-// lookup returns an entity of a given account, or nil. Of names that differ only in case, which schema 1 allowed, the exact
-// one counts.
+// lookup returns an entity of a given account, or nil. Schema 1 allowed names that differ only in case; among such
+// names, the exact match wins.
 func (d *directory) lookup(h Holder) record {
 	if strings.HasPrefix(h.Name, "arn:aws:") {
 		if r := d.byARN[h.Name]; r != nil && r.common().kind == h.Kind && (r.common().Account == h.Account || r.common().Account == awsAccount) {
@@ -130,7 +130,8 @@ func splitRow(row []byte) (prefix, rest string, h Holder) {
 	return prefix, rest, h
 }
 
-// put adds or replaces a row. Rows may come in any order: a credential is made once its key, user and account are there.
+// put adds or replaces a row. Rows may arrive in any order: a credential is created once its key, user and account are
+// all present.
 func (d *directory) put(row, value []byte, rev kv.Index) (err error) {
 	switch prefix, rest, h := splitRow(row); prefix {
 	case rowAccount:
@@ -193,7 +194,7 @@ func (d *directory) remove(row []byte) {
 	}
 }
 
-// putEntity adds or replaces an entity. One that cannot be decoded is removed, so that it allows nothing.
+// putEntity adds or replaces an entity. An entity that cannot be decoded is removed, so that it allows nothing.
 func (d *directory) putEntity(h Holder, value []byte) error {
 	if old, ok := d.unlink(h).(*managedRecord); ok {
 		maps.Copy(d.stale, d.holders[attachment{old.Account, old.arn}])
@@ -237,7 +238,8 @@ func (d *directory) link(r record) {
 	}
 }
 
-// unlink removes an entity from the indexes and returns it. After a change of its name, some have the new record already.
+// unlink removes an entity from the indexes and returns it. After a rename, some indexes already point to the new
+// record.
 func (d *directory) unlink(h Holder) record {
 	in := scope{h.Kind, h.Account}
 	r := d.entities[in][h.Name]
@@ -294,8 +296,8 @@ func blanket(name string, effect policy.Effect) *policy.Document {
 	}}
 }
 
-// managedDocument returns what a managed policy says now. An unknown policy denies everything, because it may contain
-// denials.
+// managedDocument returns the current document of a managed policy. An unknown policy denies everything, because it may
+// contain denials.
 func (d *directory) managedDocument(arn string) *policy.Document {
 	if p, ok := d.byARN[arn].(*managedRecord); ok {
 		return p.doc

@@ -3,12 +3,12 @@
 //
 // # Guarantees
 //
-//   - Every change is one durable commit. When the call that makes a user returns, the user can sign requests.
+//   - Every change is one durable commit. When the call that creates a user returns, the user can sign requests.
 //   - Secrets are stored encrypted with the node's key ([Sealer]) and never logged: the code passes them as [Secret].
-//   - [Service.Secret] and [Service.Authorize], which every request calls, read only memory. That copy follows the
-//     store through a watch. It includes a change of this Service when the call returns, and a change of another node
-//     within moments.
-//   - What no policy or access control list allows is denied, and so is what cannot be decided.
+//   - [Service.Secret] and [Service.Authorize], which every request calls, read only an in-memory cache. The cache
+//     follows the store through a watch. It includes a change made by this Service when the call returns, and a change
+//     made by another node shortly afterwards.
+//   - A request is denied if no policy or access control list allows it, or if it cannot be evaluated.
 //
 // # What it does not do
 //

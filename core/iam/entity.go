@@ -95,7 +95,8 @@ type Holder struct {
 	Name    string
 }
 
-// Entity is what users, groups, roles, managed policies, instance profiles, providers and server certificates all have.
+// Entity holds the fields common to users, groups, roles, managed policies, instance profiles, providers and server
+// certificates.
 type Entity struct {
 	Kind      Kind
 	AccountID string
@@ -108,7 +109,7 @@ type Entity struct {
 	Created   time.Time
 }
 
-// Holder returns what names the entity.
+// Holder returns the Holder that identifies the entity.
 func (e Entity) Holder() Holder { return Holder{e.Kind, e.AccountID, e.Name} }
 
 // HasPathPrefix reports whether the path of the entity begins with prefix.
@@ -121,7 +122,7 @@ type Options struct {
 	Boundary string
 }
 
-// record is the row of an entity. Those in the directory never change.
+// record is the row of an entity. Records in the directory are immutable.
 type record interface {
 	controlstore.Record
 	UnmarshalMsg([]byte) ([]byte, error)
@@ -174,7 +175,7 @@ func (s *Service) Entities(_ context.Context, k Kind, account string) (all []Ent
 	return all
 }
 
-// get returns what view makes of an entity.
+// get looks up an entity and converts it with view.
 func get[R record, V any](s *Service, h Holder, view func(*directory, R) V) (v V, err error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -185,7 +186,8 @@ func get[R record, V any](s *Service, h Holder, view func(*directory, R) V) (v V
 	return view(s.mu.dir, r), nil
 }
 
-// list returns what view makes of the entities of a kind, sorted by account and name. An empty account means all accounts.
+// list returns the entities of a kind, converted with view and sorted by account and name. An empty account means all
+// accounts.
 func list[R record, V any](s *Service, k Kind, account string, view func(*directory, R) V) (all []V) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -202,7 +204,7 @@ func list[R record, V any](s *Service, k Kind, account string, view func(*direct
 	return all
 }
 
-// update commits what f changes in an entity.
+// update applies f to an entity and commits the result.
 func update[R record](ctx context.Context, s *Service, h Holder, f func(*directory, R) error) error {
 	return change(ctx, s, h, func(d *directory, b *kv.Batch, r R) error {
 		err := f(d, r)
@@ -211,7 +213,7 @@ func update[R record](ctx context.Context, s *Service, h Holder, f func(*directo
 	})
 }
 
-// change commits the batch that plan makes for a copy of an entity.
+// change calls plan with a copy of an entity and commits the resulting batch.
 func change[R record](ctx context.Context, s *Service, h Holder, plan func(*directory, *kv.Batch, R) error) error {
 	return s.update(ctx, "iam.Update"+h.Kind.Title(), func(b *kv.Batch) error {
 		r, err := find[R](s.mu.dir, h)
@@ -262,7 +264,8 @@ func setARN(r record) {
 
 var validPath = regexp.MustCompile(`^/([\x21-\x7E]{1,510}/)?$`)
 
-// checkName returns an error if the name or the path of an entity is invalid, or if another one has the name in any case.
+// checkName returns an error if the name or the path of an entity is invalid, or if another entity has the same name,
+// ignoring case.
 func (d *directory) checkName(e *entityRecord) error {
 	k := &kinds[e.kind]
 	switch other := d.lookup(e.holder()); {
@@ -276,7 +279,8 @@ func (d *directory) checkName(e *entityRecord) error {
 	return nil
 }
 
-// Rename changes the name or the path of a user, a group or a server certificate. What is empty stays.
+// Rename changes the name or the path of a user, a group or a server certificate. An empty name or path is left
+// unchanged.
 func (s *Service) Rename(ctx context.Context, h Holder, name, path string) error {
 	return change(ctx, s, h, func(d *directory, b *kv.Batch, r record) error {
 		e := r.common()

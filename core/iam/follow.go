@@ -48,9 +48,9 @@ func (s *Service) apply(ev kv.Event) {
 	s.mu.dir.compile()
 }
 
-// update calls plan with s.mu held and commits the batch, unless the batch is empty. All changes conflict with each other,
-// so plan may rely on everything in the directory. Changes of this node take turns; after a change by another node, plan
-// is called again. When update returns, the directory includes the change.
+// update calls plan with s.mu held and commits the batch, unless the batch is empty. All changes conflict with each
+// other, so plan may rely on everything in the directory. Changes on this node are serialized; after a change by
+// another node, plan is called again. When update returns, the directory includes the change.
 func (s *Service) update(ctx context.Context, op string, plan func(*kv.Batch) error) error {
 	select {
 	case s.writer <- struct{}{}:

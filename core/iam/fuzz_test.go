@@ -7,8 +7,8 @@ import (
 	"unicode/utf8"
 )
 
-// FuzzRows: no row, however broken, makes the directory panic, and a credential comes only from a secret that
-// was sealed for its key.
+// FuzzRows checks that no malformed row makes the directory panic, and that a credential is returned only for a secret
+// that was sealed for its access key.
 func FuzzRows(f *testing.F) {
 	sealer, err := NewSealer(bytes.Repeat([]byte{1}, KeySize))
 	if err != nil {
@@ -27,7 +27,7 @@ func FuzzRows(f *testing.F) {
 	f.Fuzz(func(t *testing.T, r1, v1, r2, v2, r3, v3 []byte) {
 		d := newDirectory(sealer)
 		for _, row := range [][2][]byte{{r1, v1}, {r2, v2}, {r3, v3}} {
-			_ = d.put(row[0], row[1], 1) // an error is the right answer to nonsense
+			_ = d.put(row[0], row[1], 1) // errors are expected for malformed rows
 		}
 		d.compile()
 		for id, c := range d.creds {
@@ -44,7 +44,7 @@ func FuzzRows(f *testing.F) {
 	})
 }
 
-// FuzzNames: what the checks let through fits into every place where a name is written.
+// FuzzNames checks that a name which passes validation is safe in every place where names are written.
 func FuzzNames(f *testing.F) {
 	for _, s := range []string{"", "alice", "a b", "AKIA0123456789ABCDEF", "a/b", "é", "x,y=z"} {
 		f.Add(s)

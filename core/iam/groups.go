@@ -17,7 +17,7 @@ type Group struct {
 // MaxGroupsOfUser is the number of groups that a user may be in.
 const MaxGroupsOfUser = 10
 
-// CreateGroup makes a group. An empty account means the root's.
+// CreateGroup creates a group. An empty account means the root's.
 func (s *Service) CreateGroup(ctx context.Context, account, name, path string) (Group, error) {
 	_, root := s.Root()
 	g := new(groupRecord)

@@ -26,7 +26,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// cloud is a store that survives the service on top of it.
+// cloud is a store that outlives the service, so that tests can restart the service.
 type cloud struct {
 	fs  vfs.FS
 	key []byte
@@ -68,7 +68,7 @@ func matches(t *testing.T, what, s, pattern string) {
 	}
 }
 
-func TestFirstStartMakesRoot(t *testing.T) {
+func TestFirstStartCreatesRoot(t *testing.T) {
 	ctx := t.Context()
 	s := fresh(t)
 	id, c := s.Root()
@@ -110,7 +110,7 @@ func TestRootSurvivesRestart(t *testing.T) {
 	}
 	cred, err := s.Secret(t.Context(), key.ID)
 	if err != nil || cred.Secret != key.Secret || cred.Principal.AccountID != u.Account.ID {
-		t.Errorf("%+v, %v", cred, err)
+		t.Errorf("Secret of a user's key after a restart = %+v, %v, want the same secret and account", cred, err)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestUsers(t *testing.T) {
 	}
 	cred, err := s.Secret(ctx, key.ID)
 	if err != nil || !cred.Principal.Root || cred.Principal.CanonicalID != owner.Account.CanonicalID || cred.Principal.DisplayName != "M. Tester" {
-		t.Errorf("%+v, %v", cred, err)
+		t.Errorf("Secret of the owner's key = %+v, %v, want the root of the account, named M. Tester", cred, err)
 	}
 
 	inside, key2, err := s.CreateUser(ctx, "worker", iam.CreateUserOptions{AccountID: owner.Account.ID})
@@ -199,7 +199,7 @@ func TestUsers(t *testing.T) {
 	}
 	cred, _ = s.Secret(ctx, key2.ID)
 	if inside.Owner || cred.Principal.Root || cred.Principal.AccountID != owner.Account.ID || cred.Principal.ARN != "arn:aws:iam::"+owner.Account.ID+":user/worker" {
-		t.Errorf("%+v %+v", inside, cred.Principal)
+		t.Errorf("created user %+v with principal %+v, want the ordinary user worker in the owner's account", inside, cred.Principal)
 	}
 	matches(t, "user id", cred.Principal.UserID, "AIDA[A-Z2-7]{17}")
 
@@ -223,7 +223,7 @@ func TestUsers(t *testing.T) {
 	} {
 		_, _, err := s.CreateUser(ctx, tc.user, tc.o)
 		if want := tc.want; err == nil || want != "" && errs.ReasonOf(err) != want || want == "" && errs.ReasonOf(err) != iam.ValidationError {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("CreateUser, case %s: %v, want the reason of that case (ValidationError by default)", name, err)
 		}
 	}
 
@@ -232,13 +232,13 @@ func TestUsers(t *testing.T) {
 		t.Errorf("%d users, %v", len(all), err)
 	}
 	if in, err := s.ListUsers(ctx, owner.Account.ID); err != nil || len(in) != 2 || in[0].Name != "tenant" || in[1].Name != "worker" {
-		t.Errorf("%+v, %v", in, err)
+		t.Errorf("ListUsers = %+v, %v, want tenant and worker", in, err)
 	}
 	if _, err := s.ListUsers(ctx, "999999999999"); errs.ReasonOf(err) != iam.NoSuchEntity {
 		t.Errorf("users of no account: %v", err)
 	}
 	if ks, err := s.ListAccessKeys(ctx, "", "worker"); err != nil || len(ks) != 1 || ks[0].ID != key2.ID || !ks[0].Secret.IsZero() {
-		t.Errorf("%+v, %v", ks, err)
+		t.Errorf("ListAccessKeys = %+v, %v, want the user's one key without its secret", ks, err)
 	}
 
 	if err := deleteUser(ctx, s, "worker"); err != nil {
@@ -285,7 +285,7 @@ func TestAccessKeys(t *testing.T) {
 		t.Errorf("deleted key: %v", err)
 	}
 	if c, err := s.Secret(ctx, second.ID); err != nil || c.Secret != second.Secret {
-		t.Errorf("%+v, %v", c, err)
+		t.Errorf("Secret of the second key = %+v, %v, want the secret that it was created with", c, err)
 	}
 	if err := s.DeleteAccessKey(ctx, first.ID); errs.ReasonOf(err) != iam.NoSuchEntity {
 		t.Errorf("deleted twice: %v", err)
@@ -296,7 +296,7 @@ func TestAccessKeys(t *testing.T) {
 	}
 }
 
-// Two services on one store, as two nodes have: what one changes the other sees.
+// Two services share one store, as two nodes do. Each service sees the changes of the other.
 func TestChangesAreFollowed(t *testing.T) {
 	ctx := t.Context()
 	c := newCloud()
@@ -307,7 +307,7 @@ func TestChangesAreFollowed(t *testing.T) {
 		t.Fatal(err)
 	}
 	testutil.Eventually(t, "the change takes effect", func() bool { got, err := b.Secret(ctx, key.ID); return err == nil && got.Secret == key.Secret })
-	// b decides on what it knows and meets a's changes only at the commit.
+	// b plans from its cached state and detects a's changes only when it commits.
 	if _, _, err := b.CreateUser(ctx, "alice", iam.CreateUserOptions{}); errs.ReasonOf(err) != iam.EntityAlreadyExists {
 		t.Errorf("same name: %v", err)
 	}
@@ -317,7 +317,7 @@ func TestChangesAreFollowed(t *testing.T) {
 	testutil.Eventually(t, "the change takes effect", func() bool { _, err := a.Secret(ctx, key.ID); return err != nil })
 }
 
-// Concurrent creations of one name: one wins, and nothing of the others stays.
+// Of several concurrent creations of one name, one succeeds and the others leave nothing behind.
 func TestConcurrentCreation(t *testing.T) {
 	ctx := t.Context()
 	c := newCloud()
@@ -353,7 +353,7 @@ func TestConcurrentCreation(t *testing.T) {
 	}
 }
 
-func TestSecretsRestSealed(t *testing.T) {
+func TestSecretsAreEncryptedAtRest(t *testing.T) {
 	ctx := t.Context()
 	c := newCloud()
 	st := c.store(t)
@@ -403,7 +403,7 @@ func TestSealer(t *testing.T) {
 	}
 	sealed := s.Seal("here", iam.NewSecret("secret"))
 	if got, err := s.Open("here", sealed); err != nil || got.Reveal() != "secret" {
-		t.Errorf("%v, %v", got, err)
+		t.Errorf("Open of a sealed secret = %v, %v, want the original secret", got, err)
 	}
 	if again := s.Seal("here", iam.NewSecret("secret")); bytes.Equal(again, sealed) {
 		t.Error("sealed twice alike")
@@ -436,10 +436,10 @@ func TestCredentialsFile(t *testing.T) {
 		}
 		text, err := os.ReadFile(path)
 		if err != nil || !strings.Contains(string(text), "[default]\naws_access_key_id = "+id+"\naws_secret_access_key = "+c.Secret.Reveal()+"\n") {
-			t.Errorf("%s, %v", text, err)
+			t.Errorf("the credentials file contains %s (error %v), want a default profile with the root's key", text, err)
 		}
 		if info, err := os.Stat(path); err != nil || info.Mode() != 0o600 {
-			t.Errorf("%v, %v", info, err)
+			t.Errorf("Stat of the credentials file = %v, %v, want mode 0600", info, err)
 		}
 	}
 	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), "*")); len(left) != 1 {
@@ -472,7 +472,7 @@ func TestAuthorize(t *testing.T) {
 	} {
 		err := s.Authorize(t.Context(), iam.Request{Principal: tc.who, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", ResourceAccount: tc.account})
 		if (err == nil) != tc.allowed || err != nil && (errs.KindOf(err) != errs.Denied || errs.ReasonOf(err) != iam.AccessDenied) {
-			t.Errorf("%s: %v", tc.name, err)
+			t.Errorf("Authorize, case %s: %v, want allowed = %v, and AccessDenied otherwise", tc.name, err, tc.allowed)
 		}
 	}
 }
@@ -485,7 +485,7 @@ func TestCreateUserAfterStoreClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, _, err := s.CreateUser(context.Background(), "alice", iam.CreateUserOptions{}); errs.KindOf(err) != errs.Unavailable {
-		t.Errorf("%v", err)
+		t.Errorf("CreateUser on a closed store: %v, want an Unavailable error", err)
 	}
 	if id, _ := s.Root(); id == "" {
 		t.Error("look-ups ended with the store")

@@ -26,7 +26,7 @@ type ManagedPolicy struct {
 	Default     string // the version that is in force
 	Versions    int
 	Attached    int // number of users, groups and roles of the account that have it
-	Bounded     int // number of those that have it as their boundary
+	Bounded     int // number of users and roles that have it as their boundary
 	Updated     time.Time
 }
 
@@ -56,7 +56,7 @@ func checkDescription(text string) error {
 	return nil
 }
 
-// CreateManagedPolicy makes a managed policy of an account. The document becomes its version v1.
+// CreateManagedPolicy creates a managed policy of an account. The document becomes its version v1.
 func (s *Service) CreateManagedPolicy(ctx context.Context, account, name, description string, document []byte, o Options) (ManagedPolicy, error) {
 	if err := cmp.Or(checkDescription(description), checkManaged(document)); err != nil {
 		return ManagedPolicy{}, err
@@ -125,7 +125,7 @@ func (s *Service) CreatePolicyVersion(ctx context.Context, account, arn string, 
 	return made, err
 }
 
-// SetDefaultPolicyVersion puts a version of a managed policy into force for all who have the policy.
+// SetDefaultPolicyVersion makes a version of a managed policy the default, which applies to all holders of the policy.
 func (s *Service) SetDefaultPolicyVersion(ctx context.Context, account, arn, version string) error {
 	return s.changeManaged(ctx, account, arn, func(p *managedRecord) error {
 		i := p.find(version)

@@ -39,7 +39,7 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	sam, staff := iam.Holder{Kind: iam.KindUser, Name: "sam"}, iam.Holder{Kind: iam.KindGroup, Name: "staff"}
-	// White space does not count, so that a policy may take much more room in the store than its limit.
+	// White space does not count against the size limit, so a stored policy may be much larger than the limit.
 	p, err := s.CreateManagedPolicy(ctx, account, "work", "", append(document("Allow", "s3:Get*"), strings.Repeat(" ", 18<<10)...), iam.Options{})
 	if err != nil {
 		t.Fatal(err)
@@ -77,12 +77,12 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 	}
 	got, versions, err := s.ManagedPolicy(ctx, account, p.ARN)
 	if err != nil || got.ID != p.ID || got.Default != "v5" || got.Attached != 1 || len(versions) != 5 || !versions[4].Default {
-		t.Errorf("%+v, %+v, %v", got, versions, err)
+		t.Errorf("ManagedPolicy = %+v, %+v, %v, want the same policy with 1 attachment and 5 versions, v5 being the default", got, versions, err)
 	}
 	if err := s.SetDefaultPolicyVersion(ctx, account, p.ARN, "v1"); err != nil || rights(s) != "s3:GetObject ec2:DescribeVpcs" {
 		t.Errorf("with v1: may %s, %v", rights(s), err)
 	}
-	// The number of a deleted version is not given again.
+	// The number of a deleted version is not reused.
 	if err := s.DeletePolicyVersion(ctx, account, p.ARN, "v5"); err != nil {
 		t.Error(err)
 	}
@@ -93,7 +93,8 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 		t.Errorf("detached: may %s, %v", rights(s), err)
 	}
 
-	// What a deleted user had does not come back with the next of that name, nor keep the policy from being deleted.
+	// The attachments of a deleted user do not pass to a new user with the same name, and do not prevent deleting the
+	// policy.
 	if err := errors.Join(s.AttachPolicy(ctx, sam, p.ARN), deleteUser(ctx, s, "sam")); err != nil {
 		t.Fatal(err)
 	}
@@ -101,11 +102,11 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 		t.Errorf("a new user may %s, %v", rights(s), err)
 	}
 	if holders, err := s.PolicyHolders(ctx, account, p.ARN); err != nil || len(holders) != 0 {
-		t.Errorf("%+v, %v", holders, err)
+		t.Errorf("PolicyHolders = %+v, %v, want none", holders, err)
 	}
 }
 
-// TestAttachWhileDeleting: a policy is deleted or attached, never both.
+// When attaching and deleting a policy race, at most one of them succeeds.
 func TestAttachWhileDeleting(t *testing.T) {
 	ctx := t.Context()
 	s := fresh(t)
@@ -137,7 +138,7 @@ func TestAttachWhileDeleting(t *testing.T) {
 	}
 }
 
-func TestPoliciesOfAWS(t *testing.T) {
+func TestAWSManagedPolicies(t *testing.T) {
 	ctx := t.Context()
 	s := fresh(t)
 	_, root := s.Root()

@@ -9,18 +9,18 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// Policies of resources name users and roles by ARN. But they mean those that exist when the policy is written: a later user
-// of the same name must not get what a deleted one had. So whoever stores such a policy also stores the ids of those that it
-// names.
+// Resource policies name users and roles by ARN, but they refer to the users and roles that exist when the policy is
+// written: a later user of the same name must not inherit the access of a deleted user. So the code that stores such a
+// policy also stores the ids of the principals that it names.
 
-// Named returns the ids of the users and roles that a policy names, by ARN, for [Request]. Those that do not exist are left
-// out.
+// Named returns the ids of the users and roles that a policy names, by ARN, for [Request]. Principals that do not exist
+// are omitted.
 func (s *Service) Named(_ context.Context, doc *policy.Document) map[string]string {
 	ids, _ := s.named(doc)
 	return ids
 }
 
-// named is Named. absent is the ARN of one that does not exist, if there is any.
+// named implements Named. absent is the ARN of a named principal that does not exist, if there is one.
 func (s *Service) named(doc *policy.Document) (ids map[string]string, absent string) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -35,7 +35,7 @@ func (s *Service) named(doc *policy.Document) (ids map[string]string, absent str
 			case "assumed-role":
 				name, _, _ = strings.Cut(name, "/")
 				r = s.mu.dir.entities[scope{KindRole, account}][name]
-			default: // an account, which need not be one of this server, or a federated user
+			default: // a federated user, or an account, which need not exist on this server
 				continue
 			}
 			if r == nil {
@@ -48,7 +48,7 @@ func (s *Service) named(doc *policy.Document) (ids map[string]string, absent str
 	return ids, absent
 }
 
-// SplitARN returns the last two parts of an ARN. They are empty if it is none.
+// SplitARN returns the last two parts of an ARN. They are empty if the argument is not an ARN.
 func SplitARN(arn string) (account, resource string) {
 	if parts := strings.SplitN(arn, ":", 6); len(parts) == 6 && parts[0] == "arn" {
 		return parts[4], parts[5]
@@ -82,8 +82,8 @@ func (d *directory) withPresentNames(document string, ids map[string]string) str
 	return principalElement.ReplaceAllStringFunc(document, strings.NewReplacer(pairs...).Replace)
 }
 
-// namedIn returns the principal as a policy of a resource sees it. It has no ARN there if the policy means another one, and
-// its former ARN if it was renamed.
+// namedIn returns the principal as a resource policy sees it. The result has no ARN if the policy refers to another
+// principal of the same name, and has the former ARN if the principal was renamed.
 func (p *Principal) namedIn(ids map[string]string) policy.Principal {
 	q := policy.Principal{Anonymous: p.Anonymous, AccountID: p.AccountID, CanonicalID: p.CanonicalID, ARN: p.ARN, Root: p.Root && !p.Anonymous}
 	e, own := p.entity, &q.ARN

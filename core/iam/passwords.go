@@ -32,8 +32,8 @@ type LoginProfile struct {
 type Login struct {
 	Create        bool   // the user must have no profile yet; otherwise it must have one
 	Old           Secret // if set, it must be the present password
-	Password      Secret // if empty, it stays
-	ResetRequired *bool  // if nil, it stays
+	Password      Secret // if empty, it is unchanged
+	ResetRequired *bool  // if nil, it is unchanged
 }
 
 // NoLoginProfile returns the error for a user without a password.

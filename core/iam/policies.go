@@ -73,8 +73,8 @@ func noPolicy(h Holder, name string) error {
 	return errs.New(errs.NotFound, NoSuchEntity, "The %s policy with name %s cannot be found.", h.Kind, name).On(name)
 }
 
-// parseStored parses a document that was checked when it was stored, perhaps by an older program that took more. With an
-// error it returns a policy that denies everything, because the document may contain denials.
+// parseStored parses a document that was validated when it was stored, perhaps by an older version that accepted more.
+// On an error it also returns a policy that denies everything, because the document may contain denials.
 func parseStored(name string, document []byte, kind policy.Kind) (*policy.Document, error) {
 	doc, err := policy.ParseLeniently(document, kind, policy.Lenience{Repeats: true})
 	if err != nil {
@@ -119,7 +119,7 @@ func putPolicy(b *kv.Batch, h Holder, name string, document []byte) {
 	}))
 }
 
-// inline returns the inline policy of a name, in any case.
+// inline returns the inline policy with a name, ignoring case.
 func (d *directory) inline(h Holder, name string) (found heldPolicy, err error) {
 	for other, p := range d.policies[h] {
 		if !isARN(other) && strings.EqualFold(other, name) && found.Name != name {

@@ -56,7 +56,7 @@ func TestPoliciesAndGroups(t *testing.T) {
 		{"allowed by the group's", ok(may(s))},
 	} {
 		if step.err != nil {
-			t.Errorf("%s: %v", step.name, step.err)
+			t.Errorf("step %s: %v, want success", step.name, step.err)
 		}
 	}
 	for name, tc := range map[string]struct {
@@ -89,20 +89,20 @@ func TestPoliciesAndGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// All of it survives a restart.
+	// The policies and groups survive a restart.
 	s = open(t, c.config(t, c.store(t)))
 	if !may(s) {
 		t.Error("policies are gone after a restart")
 	}
 	p, err := s.Policy(ctx, group, "look")
 	if err != nil || p.Document != look || p.Holder.Account != account {
-		t.Errorf("%+v, %v", p, err)
+		t.Errorf("Policy of the group = %+v, %v, want the stored document and account", p, err)
 	}
 	groups, err := s.ListGroups(ctx, account)
 	if err != nil || len(groups) != 1 || strings.Join(groups[0].Members, " ") != "sam" || !strings.HasSuffix(groups[0].ARN, ":group/staff") {
-		t.Errorf("%+v, %v", groups, err)
+		t.Errorf("ListGroups = %+v, %v, want the group staff with the member sam", groups, err)
 	}
-	// A deleted user leaves neither policies nor membership behind for the next of that name.
+	// A new user does not inherit the policies or group memberships of a deleted user with the same name.
 	if err := deleteUser(ctx, s, "sam"); err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func ok(b bool) error {
 
 func second(_ iam.Group, err error) error { return err }
 
-// fill gives a holder policies until it is full.
+// fill adds policies to a holder until it reaches its limit.
 func fill(t *testing.T, s *iam.Service, h iam.Holder) error {
 	t.Helper()
 	long := strings.Replace(look, `"*"`, `"arn:aws:s3:::`+strings.Repeat("b", 3000)+`"`, 1)
@@ -138,7 +138,7 @@ func fill(t *testing.T, s *iam.Service, h iam.Holder) error {
 	return nil
 }
 
-func TestAccessKeysOffAndOn(t *testing.T) {
+func TestAccessKeysCanBeDeactivatedAndActivated(t *testing.T) {
 	ctx := t.Context()
 	s := fresh(t)
 	_, key, err := s.CreateUser(ctx, "alice", iam.CreateUserOptions{})
@@ -152,7 +152,7 @@ func TestAccessKeysOffAndOn(t *testing.T) {
 		t.Errorf("key that is off: %v", err)
 	}
 	if ks, err := s.ListAccessKeys(ctx, "", "alice"); err != nil || len(ks) != 1 || !ks[0].Off {
-		t.Errorf("%+v, %v", ks, err)
+		t.Errorf("ListAccessKeys = %+v, %v, want one inactive key", ks, err)
 	}
 	if err := s.SetAccessKey(ctx, key.ID, true); err != nil {
 		t.Fatal(err)
@@ -169,14 +169,14 @@ func TestAccessKeysOffAndOn(t *testing.T) {
 	}
 	given, err := s.CreateAccessKey(ctx, "", "alice", "AKIAGIVEN", iam.NewSecret("given-secret"))
 	if err != nil || given.ID != "AKIAGIVEN" {
-		t.Errorf("%+v, %v", given, err)
+		t.Errorf("CreateAccessKey with a given ID = %+v, %v, want the ID AKIAGIVEN", given, err)
 	}
 	if _, err := s.CreateAccessKey(ctx, "", "alice", "AKIAHALF", iam.Secret{}); errs.ReasonOf(err) != iam.ValidationError {
 		t.Errorf("half a key: %v", err)
 	}
 }
 
-// TestTagsSurviveRestart also shows that a user with anything that belongs to it is not deleted as IAM does it.
+// TestTagsSurviveRestart also checks that, as in IAM, a user cannot be deleted while anything still belongs to it.
 func TestTagsSurviveRestart(t *testing.T) {
 	c := newCloud()
 	st := c.store(t)
@@ -198,7 +198,7 @@ func TestTagsSurviveRestart(t *testing.T) {
 	s = open(t, c.config(t, c.store(t)))
 	cred, err := s.Secret(t.Context(), key.ID)
 	if err != nil || !slices.Equal(cred.Principal.Tags, want) {
-		t.Errorf("%+v, %v", cred.Principal, err)
+		t.Errorf("principal = %+v, %v, want the tags %v", cred.Principal, err, want)
 	}
 	if err := s.Delete(t.Context(), iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"}); errs.ReasonOf(err) != iam.DeleteConflict {
 		t.Errorf("with a key: %v", err)
@@ -208,7 +208,7 @@ func TestTagsSurviveRestart(t *testing.T) {
 	}
 }
 
-// deleteUser deletes a root, or a user after all it has.
+// deleteUser deletes a root, or deletes everything that belongs to a user and then the user.
 func deleteUser(ctx context.Context, s *iam.Service, name string) error {
 	u, err := s.User(ctx, "", name)
 	if err != nil {

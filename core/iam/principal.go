@@ -12,7 +12,7 @@ const ExistingObjectTag = "s3:existingobjecttag/"
 // AnonymousCanonicalID is the canonical id that S3 shows for unsigned requests.
 const AnonymousCanonicalID = "65a011a29cdf8ec533ec3d1ccaae921c"
 
-// Principal is the sender of a request. The zero value may do nothing.
+// Principal is the caller of a request. The zero value has no permissions.
 type Principal struct {
 	AccountID   string // 12 digits; the principal's own resources are those of this account
 	CanonicalID string // 64 hex digits: the id of the account in S3's owners and grants
@@ -33,8 +33,8 @@ type Principal struct {
 	usage   [2]*usage     // of the entity and of the access key; may be nil
 }
 
-// Facts provides the condition keys of a request, in lower case (aws:sourceip), with their values. It is called only if a
-// policy applies, so that other requests do not have the cost.
+// Facts provides the condition keys of a request, in lower case (aws:sourceip), with their values. It is called only if
+// a policy applies, so that other requests avoid the cost.
 type Facts interface {
 	Conditions() map[string][]string
 }
@@ -65,7 +65,7 @@ func (p *Principal) Issuer() string {
 	return p.entity.arn
 }
 
-// SourceIdentity returns who began a chain of sessions, if that was said.
+// SourceIdentity returns the identity that began a chain of sessions, if one was set.
 func (p *Principal) SourceIdentity() string {
 	if p.session == nil {
 		return ""

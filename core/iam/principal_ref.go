@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// PrincipalRef refers to a principal in stored data, for work that the server does later on the principal's behalf. The
-// principal's permissions at that later time count.
+// PrincipalRef refers to a principal in stored data, for work that the server does later on the principal's behalf.
+// That work is authorized with the permissions that the principal has at that later time.
 type PrincipalRef struct {
 	AccountID string
 	UserName  string

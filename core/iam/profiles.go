@@ -11,7 +11,7 @@ type InstanceProfile struct {
 	Role *Role // nil if it has none
 }
 
-// CreateInstanceProfile makes an instance profile without a role.
+// CreateInstanceProfile creates an instance profile without a role.
 func (s *Service) CreateInstanceProfile(ctx context.Context, account, name string, o Options) (InstanceProfile, error) {
 	p := new(profileRecord)
 	err := s.create(ctx, Holder{KindInstanceProfile, account, name}, o, p)
@@ -43,7 +43,7 @@ func (s *Service) AddRoleToProfile(ctx context.Context, profile Holder, role str
 	})
 }
 
-// RemoveRoleFromProfile takes the role out of an instance profile.
+// RemoveRoleFromProfile removes the role from an instance profile.
 func (s *Service) RemoveRoleFromProfile(ctx context.Context, profile Holder, role string) error {
 	return update(ctx, s, profile, func(_ *directory, p *profileRecord) error {
 		if !strings.EqualFold(p.Role, role) {

@@ -23,13 +23,13 @@ type Provider struct {
 	oidc.Provider
 }
 
-// ProviderName returns the name of the provider with a URL, which ARNs and condition keys have.
+// ProviderName returns the name that ARNs and condition keys use for the provider with a URL.
 func ProviderName(url string) string {
 	_, name, _ := strings.Cut(url, "://")
 	return name
 }
 
-// CreateProvider registers a provider. It does not connect to it.
+// CreateProvider registers a provider without connecting to it.
 func (s *Service) CreateProvider(ctx context.Context, account string, p oidc.Provider, tags []Tag) (Provider, error) {
 	r := &providerRecord{URL: p.URL, ClientIDs: p.ClientIDs, Thumbprints: p.Thumbprints}
 	err := cmp.Or(s.Sessions.verifier.CheckURL(p.URL), r.check())

@@ -28,7 +28,7 @@ type accountRecord struct {
 	TokenVersion int             `msg:"v,omitempty"` // of session tokens; 0 means 1
 }
 
-// entityRecord is what the rows of all kinds of entities have.
+// entityRecord holds the fields common to the rows of all kinds of entities.
 type entityRecord struct {
 	Account  string `msg:"a"`
 	Name     string `msg:"n"`
@@ -57,7 +57,7 @@ type userRecord struct {
 
 // loginRecord is the password of a user.
 type loginRecord struct {
-	Hashes        [][]byte `msg:"h"` // of the password, then of those before it
+	Hashes        [][]byte `msg:"h"` // of the current password, then of the previous passwords
 	ResetRequired bool     `msg:"r"`
 	Created       int64    `msg:"t"`
 	Changed       int64    `msg:"u"`
@@ -130,8 +130,8 @@ type roleRecord struct {
 	Description  string `msg:"d,omitempty"`
 	Trust        []byte `msg:"p"` // JSON, as the client sent it
 	MaxSession   int    `msg:"x"` // seconds
-	// Named holds the ids of the users and roles that Trust names, by ARN. A later one of the same name has another id, so it
-	// is not trusted.
+	// Named holds the ids of the users and roles that Trust names, by ARN. A later user or role of the same name has
+	// another id, so it is not trusted.
 	Named map[string]string `msg:"w"`
 }
 

@@ -17,7 +17,7 @@ const (
 	MaxSession     = 43200
 )
 
-// Role is an identity that others take on for a time, with its own policies.
+// Role is an identity with its own policies, which other principals assume temporarily.
 type Role struct {
 	Entity
 	Description string
@@ -42,7 +42,7 @@ func (s *Service) checkTrust(document []byte) (map[string]string, error) {
 		return nil, err
 	}
 	for _, st := range doc.Statements {
-		switch { // here and not in the parser, which must still read what is stored
+		switch { // checked here and not in the parser, which must still accept stored documents
 		case st.NotPrincipal:
 			return malformed("Has prohibited field NotPrincipal")
 		case len(st.Principal.Canonical) > 0:
@@ -73,7 +73,7 @@ func (r *roleRecord) check() error {
 	return checkDescription(r.Description)
 }
 
-// CreateRole makes a role of an account.
+// CreateRole creates a role in an account.
 func (s *Service) CreateRole(ctx context.Context, account, name string, trust []byte, o RoleOptions) (Role, error) {
 	named, err := s.checkTrust(trust)
 	r := &roleRecord{Description: o.Description, Trust: trust, MaxSession: cmp.Or(o.MaxSession, DefaultSession), Named: named}
@@ -93,7 +93,8 @@ func (s *Service) ListRoles(_ context.Context, account string) []Role {
 	return list(s, KindRole, account, (*directory).role)
 }
 
-// UpdateRole changes the description and the maximum session length of a role. What is nil stays.
+// UpdateRole changes the description and the maximum session length of a role. A nil argument leaves its field
+// unchanged.
 func (s *Service) UpdateRole(ctx context.Context, h Holder, description *string, maxSession *int) error {
 	return update(ctx, s, h, func(_ *directory, r *roleRecord) error {
 		r.Description, r.MaxSession = *cmp.Or(description, &r.Description), *cmp.Or(maxSession, &r.MaxSession)
@@ -101,7 +102,7 @@ func (s *Service) UpdateRole(ctx context.Context, h Holder, description *string,
 	})
 }
 
-// SetTrust replaces the trust policy of a role. Sessions that exist stay.
+// SetTrust replaces the trust policy of a role. Existing sessions remain valid.
 func (s *Service) SetTrust(ctx context.Context, account, name string, trust []byte) error {
 	named, err := s.checkTrust(trust)
 	if err != nil {

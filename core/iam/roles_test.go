@@ -14,8 +14,8 @@ func trust(principal string) []byte {
 	return fmt.Appendf(nil, `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":%q},"Action":"sts:AssumeRole"}]}`, principal)
 }
 
-// TestSessions: a session is valid until it ends or its role is deleted, also after a restart, and only with its own token.
-func TestSessions(t *testing.T) {
+// A session is valid until it expires or its role is deleted, also after a restart, and only with its own token.
+func TestSessionIsValidUntilExpiryOrRoleDeletion(t *testing.T) {
 	ctx := t.Context()
 	c := newCloud()
 	st := c.store(t)
@@ -56,7 +56,7 @@ func TestSessions(t *testing.T) {
 	id, token, now := one.Principal.AccessKeyID, one.SessionToken.Reveal(), time.Now()
 	got, err := s.Credential(ctx, id, token, now)
 	if err != nil || got.Secret != one.Secret || got.Principal.ARN != "arn:aws:sts::"+account+":assumed-role/reader/work" {
-		t.Errorf("%+v, %v", got, err)
+		t.Errorf("Credential = %+v, %v, want the secret and ARN of the session reader/work", got, err)
 	}
 	may := func(action string) error {
 		return s.Authorize(ctx, iam.Request{Principal: got.Principal, Action: action, Resource: "arn:aws:s3:::b/k"})
@@ -66,7 +66,7 @@ func TestSessions(t *testing.T) {
 	}
 	for _, later := range []string{got.Principal.Lasting(), key.ID} {
 		if p, err := s.LastingPrincipal(ctx, later); err != nil || p.AccountID != account || p.UserID == "" {
-			t.Errorf("%s: %+v, %v", later, p, err)
+			t.Errorf("LastingPrincipal(%s) = %+v, %v, want a principal of the account with a user ID", later, p, err)
 		}
 	}
 	chained, err := s.CreateRole(ctx, account, "chained", trust(role.ARN), iam.RoleOptions{MaxSession: 7200})
@@ -100,7 +100,7 @@ func TestSessions(t *testing.T) {
 		t.Errorf("without a token: %v", err)
 	}
 
-	// The sessions of a deleted role do not come back with the next role of that name.
+	// The sessions of a deleted role do not become valid again when a role with the same name is created.
 	if err := s.Delete(ctx, iam.Holder{Kind: iam.KindRole, Account: account, Name: "reader"}); errs.ReasonOf(err) != iam.DeleteConflict {
 		t.Errorf("with a policy: %v", err)
 	}
@@ -121,8 +121,8 @@ func TestSessions(t *testing.T) {
 	}
 }
 
-// TestWhoMayAssume: the role must trust the principal. Its own account must allow it too, unless it is the role's and the
-// role trusts the user itself.
+// To assume a role, a principal must be trusted by the role. The principal's own account must also allow the call,
+// unless the role is in the same account and its trust policy names the user directly.
 func TestWhoMayAssume(t *testing.T) {
 	ctx := t.Context()
 	s := fresh(t)
@@ -181,9 +181,8 @@ func TestWhoMayAssume(t *testing.T) {
 	}
 }
 
-// TestTrustOfLaterNamesake: a trust policy is about the users and roles that it names when it is written, not about later ones
-// with their names.
-func TestTrustOfLaterNamesake(t *testing.T) {
+// A trust policy refers to the users and roles that existed when it was written, not to later ones with the same names.
+func TestRecreatedPrincipalIsNotTrusted(t *testing.T) {
 	ctx := t.Context()
 	s := fresh(t)
 	_, root := s.Root()
@@ -229,7 +228,7 @@ func TestTrustOfLaterNamesake(t *testing.T) {
 		}
 		for _, name := range []string{"second", "third"} {
 			if _, err := assume(first, name); err != nil {
-				t.Errorf("%s: %v", name, err)
+				t.Errorf("assuming the role %s: %v, want success", name, err)
 			}
 		}
 	}

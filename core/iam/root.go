@@ -12,8 +12,8 @@ import (
 // rootName is the user name of the root.
 const rootName = "root"
 
-// ensureRoot makes the root account on the first start. On later starts it replaces the root's access key if o has another
-// one. It refuses another account id, because all resources belong to the first one.
+// ensureRoot creates the root account on the first start. On later starts it replaces the root's access key if o has a
+// different key. It refuses a different account id, because all resources belong to the original id.
 func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
 	return s.update(ctx, "iam.Open", func(b *kv.Batch) error {
 		switch root := s.mu.dir.root; {
@@ -28,7 +28,7 @@ func (s *Service) ensureRoot(ctx context.Context, o RootOptions) error {
 	})
 }
 
-// planRootKey replaces the root's access key with the one in o, if it is another.
+// planRootKey replaces the root's access key with the key in o, if they differ.
 func (s *Service) planRootKey(b *kv.Batch, o RootOptions) error {
 	d := s.mu.dir
 	root, old := d.root, d.root.Key

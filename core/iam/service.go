@@ -25,8 +25,8 @@ type Config struct {
 	Root   RootOptions
 	Random io.Reader // source of ids and secrets; nil means crypto/rand
 
-	PlainHTTP         bool           // allow identity providers without TLS on other machines too
-	ProviderAddresses []netip.Prefix // which providers of all accounts may have, besides public ones; the root's may have any
+	PlainHTTP         bool           // also allow identity providers on other hosts without TLS
+	ProviderAddresses []netip.Prefix // ranges that providers of all accounts may use besides public addresses; the root's providers may use any address
 }
 
 // RootOptions holds the root's access key and account id, if the operator sets them.
@@ -85,7 +85,7 @@ type Service struct {
 	}
 }
 
-// Open reads all accounts, users and keys, makes the root account on the first start, and then follows the store. It
+// Open reads all accounts, users and keys, creates the root account on the first start, and then follows the store. It
 // returns ErrNodeKey if the secrets were encrypted with another key.
 func Open(ctx context.Context, c Config) (*Service, error) {
 	if err := c.Validate(); err != nil {
@@ -115,7 +115,7 @@ func Open(ctx context.Context, c Config) (*Service, error) {
 	return s, nil
 }
 
-// Close stops following the store. The Service still answers from what it has read.
+// Close stops following the store. The Service still serves reads from its cache.
 func (s *Service) Close() {
 	s.stop()
 	s.rows.Close()
@@ -170,8 +170,8 @@ func (s *Service) AccountByCanonicalID(_ context.Context, canonical string) (Acc
 	return a.public(), nil
 }
 
-// AccountByEmail returns the account that was made with an e-mail address. The address must be spelt in the same way. If
-// several accounts have it, none is found.
+// AccountByEmail returns the account that was created with an e-mail address. The spelling must match exactly. If
+// several accounts have the address, none is found.
 func (s *Service) AccountByEmail(_ context.Context, address string) (Account, error) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

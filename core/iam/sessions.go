@@ -22,7 +22,8 @@ import (
 )
 
 var (
-	// ErrToken means that the session token is not the one of the access key, or that the parent of the session is gone.
+	// ErrToken means that the session token does not belong to the access key, or that the parent of the session was
+	// deleted.
 	ErrToken = errors.New("iam: the session token is not the key's")
 	// ErrExpired means that the session has ended.
 	ErrExpired = errors.New("iam: the session has ended")
@@ -41,7 +42,7 @@ const (
 	packedMark         = "z" // begins the content of a token if it is compressed
 )
 
-// session is the content of a session token, as JSON. The token is all that remains of a session: nothing is stored.
+// session is the content of a session token, as JSON. The token holds the whole state of a session: nothing is stored.
 type session struct {
 	Key       string `json:",omitempty"`
 	Secret    string `json:",omitempty"`
@@ -60,7 +61,8 @@ type session struct {
 	resolved    *atomic.Pointer[resolvedSession]
 }
 
-// resolvedSession is what follows from a session and one generation of the directory. Requests share it until that changes.
+// resolvedSession is a session resolved against one generation of the directory. Requests share it until the directory
+// changes.
 type resolvedSession struct {
 	generation uint64
 	credential Credential
@@ -72,11 +74,12 @@ type SessionOptions struct {
 	Policy         string   `json:",omitempty"` // inline session policy
 	PolicyARNs     []string `json:",omitempty"` // managed session policies
 	Tags           []Tag    `json:",omitempty"`
-	Transitive     []string `json:",omitempty"` // keys of the tags that sessions made by this one get too
+	Transitive     []string `json:",omitempty"` // keys of the transitive tags, which chained sessions inherit
 	SourceIdentity string   `json:",omitempty"`
 }
 
-// sessionCache holds opened tokens, so that a request need not decrypt and parse its own. It does not say that they are valid.
+// sessionCache holds decrypted tokens, so that not every request has to decrypt and parse its token. A cached token is
+// not necessarily valid.
 type sessionCache struct {
 	sync.RWMutex
 	byToken map[string]*session
@@ -124,7 +127,7 @@ func (s *Service) resolved(ses *session) *resolvedSession {
 	return nil
 }
 
-// openToken returns the content of a token, or nil if it is not one of this cloud.
+// openToken returns the content of a token, or nil if this cloud did not issue the token.
 func (s *Service) openToken(token string) *session {
 	c := &s.sessions
 	c.RLock()
@@ -154,7 +157,7 @@ func (s *Service) openToken(token string) *session {
 	return ses
 }
 
-// parseSession returns nil if the text is no session, or if its parent is gone.
+// parseSession returns nil if the text is not a session, or if the session's parent was deleted.
 func (s *Service) parseSession(text []byte) *session {
 	ses := &session{resolved: new(atomic.Pointer[resolvedSession])}
 	if json.Unmarshal(text, ses) != nil {
@@ -253,7 +256,7 @@ func (si *SessionIssuer) issue(ctx context.Context, parent *entityRecord, ses se
 		return Credential{}, errs.New(errs.Invalid, PackedPolicyTooLarge, "Packed policies and tags consume %d%% of allotted space, please use smaller ones.", c.Utilization())
 	}
 	if c, err = si.iam.Credential(ctx, key, c.SessionToken.Reveal(), now); err != nil {
-		return c, &errs.E{Kind: errs.Denied, Reason: AccessDenied, Msg: "Access Denied", Err: err} // the parent went just now
+		return c, &errs.E{Kind: errs.Denied, Reason: AccessDenied, Msg: "Access Denied", Err: err} // the parent was deleted just now
 	}
 	return c, nil
 }
@@ -266,7 +269,7 @@ func (ses *session) encode() string {
 	return string(text)
 }
 
-// Utilization returns the size of the session token in percent of the largest one.
+// Utilization returns the size of the session token as a percentage of the maximum size.
 func (c *Credential) Utilization() int {
 	return (100*len(c.SessionToken.Reveal()) + maxToken - 1) / maxToken
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestSessionElsewhere shows that the limits of a session hold on another node, and in work that the server does for it later.
-func TestSessionElsewhere(t *testing.T) {
+// TestSessionLimitsHoldOnOtherNodes shows that the limits of a session hold on another node, and in work that the server does for it later.
+func TestSessionLimitsHoldOnOtherNodes(t *testing.T) {
 	ctx, c := t.Context(), newCloud()
 	st := c.store(t)
 	s := open(t, c.config(t, st))

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// Simulation describes requests that are decided and not made.
+// Simulation describes requests that are evaluated but not performed.
 type Simulation struct {
 	Account        string   // of the caller
 	Source         Holder   // the user, group or role whose policies count; may be zero
@@ -23,7 +23,7 @@ type Simulation struct {
 	Context        map[string][]string
 }
 
-// Simulator decides requests by the code that decides real ones.
+// Simulator evaluates simulated requests with the same code as real requests.
 type Simulator struct {
 	Simulation
 	Documents policy.Documents
@@ -33,12 +33,12 @@ type Simulator struct {
 // Simulated is the result for one request.
 type Simulated struct {
 	Decision   policy.Decision
-	Statements []policy.Match // those that decided
+	Statements []policy.Match // the statements that determined the decision
 	Missing    []string       // condition keys that statements use and the request lacks
 	ByBoundary *bool          // whether the boundary allows the request; nil without one
 }
 
-// Simulator returns a simulator with the policies of this moment.
+// Simulator returns a simulator with the current policies.
 func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, err error) {
 	sim = &Simulator{Simulation: in, who: Principal{AccountID: in.Account}}
 	docs := &sim.Documents
@@ -83,7 +83,7 @@ func (s *Service) Simulator(_ context.Context, in Simulation) (sim *Simulator, e
 // Decide decides one request. The context of the simulation replaces the keys that follow from the principal and the time.
 func (s *Simulator) Decide(action, resource string) Simulated {
 	owner, _ := SplitARN(resource)
-	if CheckAccountID(owner) != nil || s.Documents.Resource == nil { // without the resource's side, only the principal's is simulated
+	if CheckAccountID(owner) != nil || s.Documents.Resource == nil { // without a resource policy, only the principal's side is simulated
 		owner = cmp.Or(s.ResourceOwner, s.who.AccountID)
 	}
 	e := &evaluation{Request: Request{Principal: s.who, Action: action, ResourceAccount: owner}}
@@ -116,8 +116,8 @@ type Grant struct {
 	Name   string // the ARN of a managed policy
 }
 
-// Grants returns the policies of a user, its groups, a group or a role that allow some action of a service. For a managed
-// policy it looks at that one.
+// Grants returns the policies of a user, its groups, a group or a role that allow some action of a service. Given a
+// managed policy, it examines only that policy.
 func (s *Service) Grants(_ context.Context, h Holder, service string) ([]Grant, error) {
 	return get(s, h, func(d *directory, r record) (all []Grant) {
 		e := r.common()

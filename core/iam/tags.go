@@ -41,8 +41,8 @@ func checkTags(tags []Tag) error {
 	return nil
 }
 
-// sameTagKey reports whether two keys of tags have the same condition key, which is in lower case. strings.EqualFold differs from
-// that for letters such as İ and ſ: policies would judge one tag, and another would be set.
+// sameTagKey reports whether two tag keys map to the same condition key, which is in lower case. strings.EqualFold
+// gives other results for letters such as İ and ſ, so that policies would evaluate one tag while another is set.
 func sameTagKey(a, b string) bool {
 	a, b = strings.ToLower(a), strings.ToLower(b)
 	return a == b
@@ -53,7 +53,7 @@ func findTag(tags []Tag, key string) int {
 	return slices.IndexFunc(tags, func(t Tag) bool { return sameTagKey(t.Key, key) })
 }
 
-// mergeTags returns a new list of tags, in which those of add replace those with the same keys.
+// mergeTags returns a new list of tags, in which the tags in add replace existing tags with the same keys.
 func mergeTags(have, add []Tag) []Tag {
 	have = slices.Clone(have)
 	for _, t := range add {

@@ -13,7 +13,8 @@ import (
 // services are those whose use is recorded.
 var services = [...]string{"s3", "ec2", "iam", "sts", "kms", "organizations", "cloudtrail"}
 
-// usageInterval is how often the times of last use are stored. A crash loses those since, and other nodes see them only then.
+// usageInterval is how often the times of last use are stored. A crash loses the times that are not stored yet, and
+// other nodes see only stored times.
 const usageInterval = 5 * time.Minute
 
 // usage holds when an access key, a user or a role last called each service. Requests write it without a lock.
@@ -30,7 +31,7 @@ func (p *Principal) MarkUsed(service string, now time.Time) {
 		if u == nil || i < 0 {
 			continue
 		}
-		// Requests to the same service write once a second, so that cores do not compete for the memory.
+		// Requests to the same service write at most once a second, so that cores do not contend for the cache line.
 		if last, latest := u.millis[i].Load(), u.latest.Load(); at-last >= 1000 || last != latest {
 			u.millis[i].Store(max(at, latest))
 			u.latest.Store(max(at, latest))

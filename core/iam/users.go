@@ -25,12 +25,12 @@ type User struct {
 // CreateUserOptions holds the optional parameters of CreateUser.
 type CreateUserOptions struct {
 	Options
-	// AccountID is the account of the user. If it is empty, or if there is no such account, CreateUser makes a new account
-	// that the user owns.
+	// AccountID is the account of the user. If it is empty, or if there is no such account, CreateUser creates a new
+	// account that the user owns.
 	AccountID   string
 	AccessKeyID string // together with Secret, or empty to generate both
 	Secret      Secret
-	NoAccessKey bool   // make no access key
+	NoAccessKey bool   // create no access key
 	DisplayName string // of a new account; empty means the user's name
 	Email       string // of a new account
 }
@@ -49,7 +49,7 @@ func (o CreateUserOptions) validate(name string) error {
 	return errors.Join(err, checkTags(o.Tags), checkText("display name", o.DisplayName), checkText("e-mail address", o.Email))
 }
 
-// CreateUser makes a user with one access key and returns both, unless o says to make no key. The secret is returned only
+// CreateUser creates a user and, unless o says otherwise, one access key, and returns both. The secret is returned only
 // by this call.
 func (s *Service) CreateUser(ctx context.Context, name string, o CreateUserOptions) (u User, key AccessKey, err error) {
 	if err := o.validate(name); err != nil {

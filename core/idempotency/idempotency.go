@@ -1,12 +1,12 @@
-// Package idempotency makes calls that carry a client token happen once: whoever repeats a call with the same token and the same
-// parameters gets what the first one made, also after a crash.
+// Package idempotency ensures that a call with a client token takes effect once. A client that repeats the call with
+// the same token and the same parameters gets the resources that the first call created, even after a crash.
 //
 // # Guarantees
 //
-//   - The record of a token is part of the commit that makes the thing ([Token.Record]): there is never one without the
-//     other, and of two calls at the same time one makes the thing and the other finds it.
+//   - The record of a token is part of the commit that creates the resource ([Token.Record]), so neither exists without
+//     the other. Of two concurrent calls, one creates the resource and the other finds it.
 //   - The same token with other parameters is an *errs.E with ParameterMismatch.
-//   - Records outlive [Retention]; [Sweep] removes older ones.
+//   - Records are kept for at least [Retention]. [Sweep] removes older records.
 //
 // # Use
 //
@@ -17,7 +17,7 @@
 //
 // The zero Token stands for a call without one: Lookup finds nothing and Record adds nothing.
 //
-// It knows no action and no resource: ids are strings.
+// The package knows nothing of actions or resources: ids are plain strings.
 //
 // # Rows of the control shard
 //
@@ -37,7 +37,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// ParameterMismatch is the reason of a token that came back with other parameters.
+// ParameterMismatch is the reason of the error for a token that is reused with other parameters.
 const ParameterMismatch errs.Reason = "IdempotentParameterMismatch"
 
 // Retention is how long a token is remembered at least.
@@ -63,7 +63,7 @@ type Token struct {
 func (t *Token) Given() bool { return t.Token != "" }
 
 func (t *Token) key() []byte {
-	k := append([]byte(rowToken), t.Account...) // account ids have one length
+	k := append([]byte(rowToken), t.Account...) // all account ids have the same length
 	return keys.AppendString(keys.AppendString(k, t.Action), t.Token)
 }
 
@@ -72,7 +72,7 @@ type Getter interface {
 	Get(key []byte) (kv.Value, error)
 }
 
-// Lookup returns the ids of what an earlier call with this token made, if there was one.
+// Lookup returns the ids of the resources that an earlier call with this token created, if there was such a call.
 func (t *Token) Lookup(v Getter) (made []string, seen bool, err error) {
 	if !t.Given() {
 		return nil, false, nil
@@ -95,7 +95,7 @@ func (t *Token) Lookup(v Getter) (made []string, seen bool, err error) {
 	return r.ids, true, nil
 }
 
-// Record adds to b that this call made ids, on condition that no other call with the token did meanwhile.
+// Record adds to b a record that this call created ids, on condition that no other call has used the token meanwhile.
 func (t *Token) Record(b *kv.Batch, ids ...string) {
 	if !t.Given() {
 		return
@@ -105,7 +105,7 @@ func (t *Token) Record(b *kv.Batch, ids ...string) {
 	b.Put(k, encode(record{hash: t.Hash, time: t.Time, ids: ids}))
 }
 
-// Sweep removes the records from before a time, in small commits, and says how many there were.
+// Sweep removes the records that are older than a given time, in small commits, and returns their number.
 func Sweep(ctx context.Context, s kv.Store, before time.Time) (int, error) {
 	total := 0
 	for {
@@ -144,7 +144,7 @@ func sweepSome(ctx context.Context, s kv.Store, before time.Time) (n int, err er
 	return n, err
 }
 
-// record is what is kept of a token.
+// record is the stored data of a token.
 type record struct {
 	hash [32]byte
 	time time.Time

@@ -36,7 +36,7 @@ func record(t *testing.T, s kv.Store, tok idempotency.Token, ids ...string) erro
 	return err
 }
 
-func TestTokens(t *testing.T) {
+func TestTokenIdentifiesARepeatedRequest(t *testing.T) {
 	s := open(t)
 	now := time.Now()
 	tok := idempotency.Token{Account: account, Action: "RunInstances", Token: "a\x00b", Hash: [32]byte{1}, Time: now}
@@ -67,7 +67,7 @@ func TestTokens(t *testing.T) {
 		other := tok
 		change(&other)
 		if _, seen, err := lookup(t, s, other); seen || err != nil {
-			t.Errorf("%+v: %v %v", other, seen, err)
+			t.Errorf("lookup of the different request %+v: seen = %v, error %v, want not seen", other, seen, err)
 		}
 	}
 	old := idempotency.Token{Account: account, Action: "RunInstances", Token: "old", Time: now.Add(-time.Hour)}

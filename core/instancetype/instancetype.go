@@ -15,26 +15,26 @@ type Type struct {
 	Name               string   `json:"name"`
 	VCPUs              int      `json:"vcpus"`
 	MemoryMiB          int      `json:"memory_mib"`
-	ThreadsPerCore     int      `json:"threads_per_core,omitempty"` // 0 is 2, or 1 when there is one processor
-	Architectures      []string `json:"architectures,omitempty"`    // none is x86_64
+	ThreadsPerCore     int      `json:"threads_per_core,omitempty"` // 0 means 2, or 1 if the type has one vCPU
+	Architectures      []string `json:"architectures,omitempty"`    // empty means x86_64
 	Burstable          bool     `json:"burstable,omitempty"`
 	PreviousGeneration bool     `json:"previous_generation,omitempty"`
 	FreeTier           bool     `json:"free_tier,omitempty"`
 	Network            string   `json:"network,omitempty"`        // EC2's words: "Up to 5 Gigabit"
-	MaxInterfaces      int      `json:"max_interfaces,omitempty"` // 0 is 2
-	AddressesEach      int      `json:"addresses_each,omitempty"` // per interface; 0 is 4
+	MaxInterfaces      int      `json:"max_interfaces,omitempty"` // 0 means 2
+	AddressesEach      int      `json:"addresses_each,omitempty"` // per interface; 0 means 4
 	Unlimited          bool     `json:"unlimited,omitempty"`      // burstable types: the default of CPU credits
-	Hidden             bool     `json:"hidden,omitempty"`         // takes a type of that name out of the catalogue
+	Hidden             bool     `json:"hidden,omitempty"`         // removes the type of that name from the catalogue
 }
 
-// Supports reports whether machines of an architecture ("x86_64") can be of this type.
+// Supports reports whether the type supports an architecture, such as "x86_64".
 func (t *Type) Supports(arch string) bool { return slices.Contains(t.Architectures, arch) }
 
-// Architecture is the first that the type supports.
+// Architecture returns the first architecture that the type supports.
 func (t *Type) Architecture() string { return t.Architectures[0] }
 
-// DefaultCredits is the credit option of CPU that instances get unless they ask: "standard" or "unlimited"; empty for
-// types that are not burstable.
+// DefaultCredits returns the CPU credit option that instances get by default: "standard" or "unlimited". It is empty
+// for types that are not burstable.
 func (t *Type) DefaultCredits() string {
 	switch {
 	case !t.Burstable:
@@ -45,7 +45,7 @@ func (t *Type) DefaultCredits() string {
 	return "standard"
 }
 
-// Cores is how many processor cores the threads are of.
+// Cores returns the number of processor cores of the type.
 func (t *Type) Cores() int { return t.VCPUs / t.ThreadsPerCore }
 
 //go:embed catalogue.json
@@ -57,7 +57,8 @@ type Catalogue struct {
 	all    []Type
 }
 
-// New makes the catalogue of the types that come with the program and of more; among two of a name the latter counts.
+// New returns a catalogue of the built-in types and the types in more. If two types have the same name, the later one
+// wins.
 func New(more ...Type) (*Catalogue, error) {
 	own, err := Parse(builtin)
 	if err != nil {
@@ -115,14 +116,14 @@ func Parse(data []byte) ([]Type, error) {
 
 var validName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,30}\.[a-z0-9-]{1,31}$`)
 
-// Bounds of what a type may have.
+// Upper limits for the fields of a type.
 const (
 	maxVCPUs  = 1024
 	minMemory = 64
 	maxMemory = 64 << 20 // 64 TiB in MiB
 )
 
-// check reports what is wrong with t, and fills in what it leaves open.
+// check returns an error if t is invalid, and fills in the defaults of unset fields.
 func (t *Type) check() error {
 	if !validName.MatchString(t.Name) {
 		return fmt.Errorf("instancetype: %q is no name of an instance type, FAMILY.SIZE", t.Name)

@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/instancetype"
 )
 
-func TestBuiltin(t *testing.T) {
+func TestBuiltinCatalogue(t *testing.T) {
 	c, err := instancetype.New()
 	if err != nil {
 		t.Fatal(err)
@@ -23,7 +23,7 @@ func TestBuiltin(t *testing.T) {
 		got, ok := c.Get(want.name)
 		if !ok || got.VCPUs != want.vcpus || got.MemoryMiB != want.memory || got.Cores() != want.cor || got.DefaultCredits() != want.credits ||
 			!got.Supports("x86_64") || got.Supports("arm64") || got.Architecture() != "x86_64" {
-			t.Errorf("%s: %+v", want.name, got)
+			t.Errorf("type %s = %+v, want %+v on x86_64 only", want.name, got, want)
 		}
 	}
 	if _, ok := c.Get("t3.huge"); ok {
@@ -34,7 +34,7 @@ func TestBuiltin(t *testing.T) {
 	}
 }
 
-func TestMore(t *testing.T) {
+func TestFileAddsChangesAndHidesTypes(t *testing.T) {
 	more, err := instancetype.Parse([]byte(`{"types": [{"name": "lab.tiny", "vcpus": 1, "memory_mib": 128}, {"name": "t2.nano", "hidden": true},
 		{"name": "t3.micro", "vcpus": 4, "memory_mib": 2048}]}`))
 	if err != nil {
@@ -45,13 +45,13 @@ func TestMore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if tiny, ok := c.Get("lab.tiny"); !ok || tiny.MemoryMiB != 128 || tiny.Cores() != 1 {
-		t.Errorf("%+v", tiny)
+		t.Errorf("lab.tiny = %+v, want 128 MiB and 1 core", tiny)
 	}
 	if _, ok := c.Get("t2.nano"); ok {
 		t.Error("the hidden type is there")
 	}
 	if changed, _ := c.Get("t3.micro"); changed.VCPUs != 4 {
-		t.Errorf("%+v", changed)
+		t.Errorf("t3.micro = %+v, want the 4 vCPUs from the file", changed)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestParseRefuses(t *testing.T) {
 		{`nonsense`, "invalid"},
 	} {
 		if _, err := instancetype.Parse([]byte(tc.file)); err == nil || !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("%s: %v", tc.file, err)
+			t.Errorf("Parse(%s) = %v, want an error that contains %q", tc.file, err, tc.want)
 		}
 	}
 }

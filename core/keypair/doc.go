@@ -3,7 +3,7 @@
 //
 // # Guarantees
 //
-//   - Names are unique in an account. A key pair and its tags are made and removed in one commit.
+//   - Names are unique in an account. A key pair and its tags are created and removed in one commit.
 //   - Fingerprints are the ones that AWS shows. For a generated RSA key it is the SHA-1 hash of the private key in
 //     PKCS#8, for an imported one the MD5 hash of the public key, and for an ED25519 key the SHA-256 hash that OpenSSH
 //     shows, in base64.

@@ -40,7 +40,7 @@ func TestCreate(t *testing.T) {
 		}
 		signer, err := ssh.ParsePrivateKey([]byte(private))
 		if err != nil {
-			t.Fatalf("%s: %v", kind, err)
+			t.Fatalf("parsing the private %s key: %v", kind, err)
 		}
 		public, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(p.PublicKey))
 		if err != nil || string(public.Marshal()) != string(signer.PublicKey().Marshal()) || comment != kind+" key" {
@@ -63,7 +63,7 @@ func TestCreate(t *testing.T) {
 		}
 		if _, ppk, err := svc.Create(t.Context(), account, kind+" ppk", kind, keypair.PPK, nil); err != nil ||
 			!strings.HasPrefix(ppk, "PuTTY-User-Key-File-3: ssh-") || !strings.Contains(ppk, "\r\nPrivate-MAC: ") {
-			t.Errorf("%s: %v %s", kind, err, ppk)
+			t.Errorf("Create of a %s key as PPK: error %v, file %s, want a PuTTY key file of version 3", kind, err, ppk)
 		}
 		v, err := store.View(t.Context(), kv.Control)
 		if err != nil {
@@ -73,12 +73,12 @@ func TestCreate(t *testing.T) {
 		byID, err2 := keypair.GetByID(v, account, p.ID)
 		v.Close()
 		if err1 != nil || err2 != nil || byName != p || byID != p {
-			t.Errorf("%s: %v %v %+v", kind, err1, err2, byName)
+			t.Errorf("looking up the %s key by name and by ID: errors %v and %v, by name %+v, want %+v", kind, err1, err2, byName, p)
 		}
 	}
 	all, err := svc.List(t.Context(), account)
 	if err != nil || len(all) != 4 || len(all[0].Tags) != 1 {
-		t.Errorf("%v %v", all, err)
+		t.Errorf("List = %v, %v, want 4 key pairs, the first with one tag", all, err)
 	}
 	if _, _, err := svc.Create(t.Context(), account, "rsa key", keypair.RSA, keypair.PEM, nil); errs.ReasonOf(err) != keypair.Duplicate {
 		t.Errorf("again: %v", err)
@@ -124,11 +124,11 @@ func TestImport(t *testing.T) {
 	} {
 		p, err := svc.Import(t.Context(), account, name, tc.material, nil)
 		if err != nil || p.Fingerprint != tc.want {
-			t.Errorf("%s: %v %+v", name, err, p)
+			t.Errorf("Import of %s: error %v, pair %+v, want the fingerprint %s", name, err, p, tc.want)
 			continue
 		}
 		if _, comment, _, _, err := ssh.ParseAuthorizedKey([]byte(p.PublicKey)); err != nil || comment != name {
-			t.Errorf("%s: %q: %v", name, p.PublicKey, err)
+			t.Errorf("Import of %s stored the public key %q (parse error %v), want the pair's name as its comment", name, p.PublicKey, err)
 		}
 	}
 	for name, material := range map[string]string{
@@ -137,7 +137,7 @@ func TestImport(t *testing.T) {
 		"PEM of nothing": "-----BEGIN PUBLIC KEY-----\n-----END PUBLIC KEY-----", "large": "ssh-rsa " + strings.Repeat("A", 70000),
 	} {
 		if _, err := svc.Import(t.Context(), account, "bad "+name, []byte(material), nil); errs.ReasonOf(err) != keypair.BadFormat {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Import of %s: %v, want the reason %s", name, err, keypair.BadFormat)
 		}
 	}
 	for _, name := range []string{"", strings.Repeat("x", 256), "é", "a\nb"} {
@@ -164,11 +164,11 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// TestLengths: RSA keys of all lengths that ssh-keygen makes are taken, not of 1024, 2048 and 4096 bits alone.
-func TestLengths(t *testing.T) {
+// RSA keys of every length that ssh-keygen generates are accepted, not only those of 1024, 2048 and 4096 bits.
+func TestImportAcceptsAllRSAKeyLengths(t *testing.T) {
 	_, svc := open(t)
 	for bits, taken := range map[int]bool{768: false, 1024: true, 2048: true, 3072: true, 4096: true, 8192: true, 16384: true, 16385: false} {
-		n := new(big.Int).SetBit(big.NewInt(1), bits-1, 1) // no key that works, but nobody signs with it
+		n := new(big.Int).SetBit(big.NewInt(1), bits-1, 1) // not a usable key, but nothing is signed with it
 		public, err := ssh.NewPublicKey(&rsa.PublicKey{N: n, E: 65537})
 		if err != nil {
 			t.Fatal(err)

@@ -50,8 +50,8 @@ func CheckAlias(name string) error {
 	return nil
 }
 
-// MoveAlias takes an alias from the key with the id from, and gives it to the key with the id to, in one commit. Both are
-// keys of account. An empty from creates the alias, and an empty to deletes it.
+// MoveAlias moves an alias from the key with the id from to the key with the id to, in one commit. Both are keys of
+// account. An empty from creates the alias, and an empty to deletes it.
 func (s *Service) MoveAlias(ctx context.Context, account, name, from, to string) error {
 	return s.commit(ctx, func(b *kv.Batch) error {
 		row, now := aliasRow(account, name), time.Now().Unix()
@@ -92,7 +92,7 @@ func (s *Service) MoveAlias(ctx context.Context, account, name, from, to string)
 	})
 }
 
-// takeAlias removes an alias from the row of its key, and returns when the alias was made.
+// takeAlias removes an alias from the row of its key, and returns the time when the alias was created.
 func (s *Service) takeAlias(ctx context.Context, b *kv.Batch, id, name string) (created int64, err error) {
 	k, err := s.key(ctx, id)
 	if err != nil {
@@ -106,7 +106,8 @@ func (s *Service) takeAlias(ctx context.Context, b *kv.Batch, id, name string) (
 	return k.aliasTimes(name).Created, nil
 }
 
-// unshare removes the row by which other accounts know an alias. Only the alias that a shared key was made with has one.
+// unshare removes the row through which other accounts find an alias. Only the alias that a shared key was created with
+// has such a row.
 func (k *key) unshare(b *kv.Batch, alias string) {
 	if _, later := k.AliasTimes[alias]; k.Shared && !later {
 		b.Delete(sharedRow(alias))

@@ -30,13 +30,13 @@ func (s *Service) change(ctx context.Context, account, name string, fn func(*key
 	return s.describe(changed), nil
 }
 
-// update is change for a key that the caller has found already.
+// update is like change, for a key that the caller has already looked up.
 func (s *Service) update(ctx context.Context, of Key, fn func(*key) error) error {
 	_, err := s.change(ctx, of.Account, of.ID, fn)
 	return err
 }
 
-// commit commits the batch that plan fills. It begins again if a row that plan read has changed meanwhile.
+// commit commits the batch that plan fills. It retries if a row that plan read has changed meanwhile.
 func (s *Service) commit(ctx context.Context, plan func(*kv.Batch) error) error {
 	defer s.drop()
 	return controlstore.Update(ctx, s.store, "kms.commit", func(b *kv.Batch) error {

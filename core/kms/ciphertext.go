@@ -64,8 +64,8 @@ func (s *Service) Decrypt(ctx context.Context, ciphertext []byte, context map[st
 	return plain, nil
 }
 
-// additionalData binds a ciphertext to its head and its encryption context. It begins unlike the contexts of the server's own
-// data keys, so Decrypt opens none of those.
+// additionalData binds a ciphertext to its header and its encryption context. Its prefix differs from the contexts of
+// the server's own data keys, so Decrypt cannot open those keys.
 func additionalData(head []byte, context map[string]string) []byte {
 	data := append([]byte("kms:Encrypt\x00"), head...)
 	for _, name := range slices.Sorted(maps.Keys(context)) {

@@ -60,8 +60,8 @@ func masterCipher(key []byte) cipher.AEAD {
 }
 
 func openData(aead cipher.AEAD, sealed, context []byte) (k DataKey, err error) {
-	var room [KeySize]byte
-	plain, err := aead.Open(room[:0], nil, sealed, context)
+	var buf [KeySize]byte
+	plain, err := aead.Open(buf[:0], nil, sealed, context)
 	if err != nil || len(plain) != KeySize {
 		return k, ErrDataKey
 	}
@@ -85,7 +85,7 @@ func (s *Service) Generate(ctx context.Context, id string, context []byte) (Data
 	return data, k.seal(&data, context), nil
 }
 
-// Seal seals an existing data key with the key id. It is for data keys that another key has sealed so far.
+// Seal seals an existing data key with the key id. It is for data keys that were previously sealed with another key.
 func (s *Service) Seal(ctx context.Context, id string, data *DataKey, context []byte) ([]byte, error) {
 	k, err := s.usable(ctx, id)
 	if err != nil {

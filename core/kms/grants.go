@@ -41,17 +41,17 @@ func (g Grantee) Is(p *iam.Principal) bool {
 	return id == g.ID && (!strings.Contains(g.ARN, ":assumed-role/") || g.ARN == p.ARN)
 }
 
-// allows reports whether the operations and constraints of a grant cover a use, whoever asks.
+// allows reports whether the operations and constraints of a grant cover a use, regardless of the caller.
 func (g *Grant) allows(u *Use) bool {
 	switch op := strings.TrimPrefix(u.Action, "kms:"); {
 	case !slices.Contains(g.Operations, op):
 		return false
-	case op == "DescribeKey", op == "RetireGrant": // they have no encryption context
+	case op == "DescribeKey", op == "RetireGrant": // these operations have no encryption context
 		return true
 	case u.Grant == nil:
 		return g.admits(u.Context)
 	case slices.ContainsFunc(u.Grant.Operations, func(op string) bool { return !slices.Contains(g.Operations, op) }):
-		return false // a grantee passes on no more than it has
+		return false // a grantee cannot grant more than it was granted
 	case len(u.Grant.Equals) > 0:
 		return g.admits(u.Grant.Equals)
 	}
@@ -77,7 +77,7 @@ func (g *Grant) repeats(old Grant) bool {
 // Grants returns the grants of the key. The caller must not change them.
 func (k *Key) Grants() []Grant { return k.key.Grants }
 
-// CreateGrant adds a grant to a key and returns its id. A grant with a name is made only once.
+// CreateGrant adds a grant to a key and returns its id. A grant with a name is created only once.
 func (s *Service) CreateGrant(ctx context.Context, of Key, g Grant) (string, error) {
 	err := s.update(ctx, of, func(k *key) error {
 		switch i := slices.IndexFunc(k.Grants, g.repeats); {

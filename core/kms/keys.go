@@ -23,11 +23,11 @@ type Key struct {
 	Account     string
 	Description string
 	Aliases     []string
-	Managed     bool // made on demand
+	Managed     bool // created on demand
 	Shared      bool // all accounts may use it
 	Enabled     bool
 	Created     time.Time
-	Rotated     time.Time // when its newest material was made
+	Rotated     time.Time // when its newest material was created
 	Versions    int       // number of versions of its material
 
 	Deletion     time.Time // when it is to be deleted, or zero
@@ -62,8 +62,8 @@ func (s *Service) describe(k *key) Key {
 	return out
 }
 
-// Resolve returns the key that a name refers to. A name that is no ARN is looked up in the given account. The empty name
-// means the account's default key, which Resolve makes if it does not exist.
+// Resolve returns the key that a name refers to. A name that is not an ARN is looked up in the given account. The empty
+// name means the account's default key, which Resolve creates if it does not exist.
 func (s *Service) Resolve(ctx context.Context, account, name string) (Key, error) {
 	k, err := s.resolve(ctx, account, name)
 	if err != nil {
@@ -72,7 +72,7 @@ func (s *Service) Resolve(ctx context.Context, account, name string) (Key, error
 	return s.describe(k), nil
 }
 
-// Find is like Resolve, but knows only the forms of names that AWS knows.
+// Find is like Resolve, but accepts only the forms of names that AWS accepts.
 func (s *Service) Find(ctx context.Context, account, name string) (Key, error) {
 	if !keyName.MatchString(name) && !strings.HasPrefix(name, aliasPrefix) && !strings.HasPrefix(name, "arn:") {
 		return Key{}, notFound("Invalid keyId '%.256s'", name)
@@ -128,7 +128,7 @@ type NewKey struct {
 // maxDescription is AWS's limit.
 const maxDescription = 8192
 
-// CreateKey makes a key.
+// CreateKey creates a key.
 func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 	if err := iam.CheckAccountID(n.Account); err != nil {
 		return Key{}, err
@@ -159,7 +159,7 @@ func (s *Service) CreateKey(ctx context.Context, n NewKey) (Key, error) {
 	return s.describe(k), nil
 }
 
-// makeManaged makes a key on demand. If another call has made it meanwhile, it returns that key.
+// makeManaged creates a key on demand. If another call has created the key meanwhile, it returns that key.
 func (s *Service) makeManaged(ctx context.Context, account, id, alias string) (*key, error) {
 	k, err := s.create(ctx, id, keyRecord{Account: account, Managed: true}, alias)
 	if !errors.Is(err, kv.ErrConditionFailed) {

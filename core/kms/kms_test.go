@@ -90,7 +90,7 @@ func TestNamesOfKeys(t *testing.T) {
 	}
 }
 
-func TestKeysOnDemand(t *testing.T) {
+func TestKeysAreCreatedOnDemand(t *testing.T) {
 	s, done := open(t, vfs.NewMem(), 1)
 	defer done()
 	ids := make(chan string, 16)

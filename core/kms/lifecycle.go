@@ -16,7 +16,7 @@ import (
 
 const day = 24 * 60 * 60 // seconds
 
-// maxOnDemand is how often a client may rotate a key by itself, as at AWS.
+// maxOnDemand is the maximum number of on-demand rotations of a key, as at AWS.
 const maxOnDemand = 25
 
 // Rotation is a rotation that has happened.
@@ -60,7 +60,7 @@ func (s *Service) rotate(k *key, automatic bool) error {
 	return nil
 }
 
-// SetRotation makes a key rotate every so many days. 0 ends that.
+// SetRotation sets the period of a key's automatic rotation in days. 0 disables automatic rotation.
 func (s *Service) SetRotation(ctx context.Context, of Key, days int) error {
 	return s.update(ctx, of, func(k *key) error {
 		switch days {
@@ -74,7 +74,7 @@ func (s *Service) SetRotation(ctx context.Context, of Key, days int) error {
 	})
 }
 
-// ScheduleDeletion disables a key and has it deleted after some days.
+// ScheduleDeletion disables a key and schedules its deletion after the given number of days.
 func (s *Service) ScheduleDeletion(ctx context.Context, of Key, days int) (Key, error) {
 	return s.change(ctx, of.Account, of.ID, func(k *key) error {
 		err := s.checkNotPending(k)
@@ -83,7 +83,7 @@ func (s *Service) ScheduleDeletion(ctx context.Context, of Key, days int) (Key, 
 	})
 }
 
-// CancelDeletion keeps a key that was to be deleted. It stays disabled.
+// CancelDeletion cancels the scheduled deletion of a key. The key stays disabled.
 func (s *Service) CancelDeletion(ctx context.Context, of Key) error {
 	return s.update(ctx, of, func(k *key) error {
 		if k.Deletion == 0 {

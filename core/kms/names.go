@@ -12,7 +12,7 @@ import (
 const (
 	// ManagedKey is the id of the store's own key.
 	ManagedKey = "aureole/s3"
-	// DefaultAlias is the alias of the key that is made for each account on demand.
+	// DefaultAlias is the alias of the key that is created for each account on demand.
 	DefaultAlias = "alias/aws/s3"
 
 	// VolumeAlias is like DefaultAlias, for volumes.
@@ -63,7 +63,7 @@ func (s *Service) ARN(account, id string) string {
 // ref is a parsed name of a key.
 type ref struct{ account, id, alias string }
 
-// parseRef parses the name of a key. If the name is no ARN, it belongs to account.
+// parseRef parses the name of a key. If the name is not an ARN, the key belongs to account.
 func parseRef(account, name string) (ref, error) {
 	r := ref{account: account}
 	if strings.HasPrefix(name, "arn:") {

@@ -57,8 +57,8 @@ func (s *Service) PutPolicy(ctx context.Context, of Key, p Policy) error {
 // Policy returns the policy of the key in JSON.
 func (k *Key) Policy() string { return k.key.policyText(k.region) }
 
-// policyText returns the policy that a client has put, or the default one. That leaves the decisions about a client's key to
-// the policies of its account.
+// policyText returns the policy that a client has set, or the default policy. The default policy delegates decisions
+// about a client's key to the IAM policies of its account.
 func (k *keyRecord) policyText(region string) string {
 	const (
 		document = `{"Version":"2012-10-17","Id":%q,"Statement":[%s]}`
@@ -112,8 +112,8 @@ type Use struct {
 	Facts     map[string][]string // further condition keys, in lower case
 }
 
-// Request returns the question for package iam whether a use is allowed. The key's policy or one of its grants must allow it,
-// also to the root of the key's account.
+// Request returns the authorization request for a use, for package iam. The key's policy or one of its grants must
+// allow the use, even for the root of the key's account.
 func (k *Key) Request(u Use) iam.Request {
 	q := Policy{doc: k.key.policy, named: k.key.Named}.Apply(iam.Request{
 		Principal: *u.Principal, Action: u.Action, Resource: k.ARN, ResourceAccount: k.Account, Context: k.conditions(&u), ViaService: u.Via != "",
@@ -124,9 +124,9 @@ func (k *Key) Request(u Use) iam.Request {
 		case g.Grantee.Is(u.Principal):
 			q.Granted = true
 		case g.Grantee != AccountGrantee(u.Principal.AccountID):
-		case u.Principal.AccountID == k.Account: // what is granted to an account, its policies pass on
+		case u.Principal.AccountID == k.Account: // a grant to an account takes effect through that account's policies
 			q.PolicyRequired = false
-		default: // another account has to allow it in any case
+		default: // for another account, its own policies must allow the use anyway
 			q.Granted = true
 		}
 	}

@@ -12,7 +12,7 @@ type keyRecord struct {
 	Account     string           `msg:"a,omitempty"` // "" for the store's own key
 	Description string           `msg:"d,omitempty"`
 	Aliases     []string         `msg:"l,omitempty"`
-	Managed     bool             `msg:"m,omitempty"` // made on demand
+	Managed     bool             `msg:"m,omitempty"` // created on demand
 	Shared      bool             `msg:"s,omitempty"` // all accounts may use it
 	Disabled    bool             `msg:"x,omitempty"`
 	Created     int64            `msg:"t"` // unix seconds
@@ -22,7 +22,7 @@ type keyRecord struct {
 	Named        map[string]string      `msg:"w,omitempty"` // ids of the users and roles that Policy names, by ARN
 	Tags         map[string]string      `msg:"g,omitempty"`
 	Grants       []Grant                `msg:"r,omitempty"`
-	AliasTimes   map[string]aliasRecord `msg:"i,omitempty"` // lacks the alias that was made with the key
+	AliasTimes   map[string]aliasRecord `msg:"i,omitempty"` // lacks the alias that was created with the key
 	Deletion     int64                  `msg:"e,omitempty"` // when the key is to be deleted; it is disabled until then
 	RotationDays int                    `msg:"o,omitempty"` // 0 means no automatic rotation
 	NextRotation int64                  `msg:"n,omitempty"`
@@ -50,12 +50,12 @@ type Grant struct {
 // Grantee is a principal that a grant names.
 type Grantee struct {
 	ARN string `msg:"a,omitempty"`
-	ID  string `msg:"i,omitempty"` // of the user or role, so that a later one of the same name gets nothing; empty for an account
+	ID  string `msg:"i,omitempty"` // of the user or role, so that a later principal of the same name gets nothing; empty for an account
 }
 
 // materialRecord is one version of a key's material.
 type materialRecord struct {
 	Created   int64  `msg:"t"`           // unix seconds
 	Sealed    []byte `msg:"s"`           // encrypted with the node key
-	Automatic bool   `msg:"a,omitempty"` // made by automatic rotation
+	Automatic bool   `msg:"a,omitempty"` // created by automatic rotation
 }

@@ -20,7 +20,7 @@ const limitExceeded errs.Reason = "LaunchTemplateLimitExceeded"
 
 var validName = regexp.MustCompile(`^[a-zA-Z0-9()./_-]{3,128}$`)
 
-// change commits what f changes in a template and adds to the batch.
+// change calls f with a template and a batch, and commits the changes of both.
 func (s *Service) change(ctx context.Context, r Ref, f func(kv.View, *kv.Batch, *Template) error) (t Template, err error) {
 	err = controlstore.UpdateView(ctx, s.store, "launchtemplate.change", func(v kv.View, b *kv.Batch) (err error) {
 		if t, err = find(v, r); err == nil {
@@ -45,7 +45,7 @@ func (t *Template) add(b *kv.Batch, account string, v *Version) error {
 	return nil
 }
 
-// Create makes a template with its first version.
+// Create creates a template with its first version.
 func (s *Service) Create(ctx context.Context, account, name string, first Version, set tags.Set, token idempotency.Token) (t Template, err error) {
 	if !validName.MatchString(name) {
 		return t, errs.New(errs.Invalid, "InvalidLaunchTemplateName.MalformedException",

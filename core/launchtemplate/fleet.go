@@ -25,7 +25,7 @@ type Fleet struct {
 	revision kv.Index
 }
 
-// pruneAtOnce is how many fleets PruneFleets looks at.
+// pruneAtOnce is how many fleets one call of PruneFleets examines.
 const pruneAtOnce = 8
 
 func fleetRow(account, id string) []byte { return []byte("launch.f" + account + id) }
@@ -37,7 +37,8 @@ func findFleet(v kv.View, account, id string) (f Fleet, err error) {
 	return f, err
 }
 
-// PutFleet stores a fleet. One that exists, because its request is repeated, keeps its time, state and tags.
+// PutFleet stores a fleet. If the fleet exists already, because its request is repeated, it keeps its time, state and
+// tags.
 func (s *Service) PutFleet(ctx context.Context, account string, f Fleet) error {
 	row := fleetRow(account, f.ID)
 	return controlstore.UpdateView(ctx, s.store, "launchtemplate.fleet", func(v kv.View, b *kv.Batch) error {
@@ -79,8 +80,8 @@ func (s *Service) DeleteFleet(ctx context.Context, account, id string) error {
 	})
 }
 
-// PruneFleets looks at the few fleets that follow an id, and removes those that are over. Ids are random, so a call for each
-// new fleet keeps the share of those small.
+// PruneFleets examines a few fleets, starting at the id from, and removes those for which over returns true. Ids are
+// random, so one call for each new fleet keeps the share of expired fleets small.
 func (s *Service) PruneFleets(ctx context.Context, account, from string, over func(*Fleet) (bool, error)) error {
 	return controlstore.UpdateView(ctx, s.store, "launchtemplate.fleet", func(v kv.View, b *kv.Batch) (err error) {
 		it := v.Scan(kv.ScanOptions{Lower: fleetRow(account, from), Upper: keys.PrefixEnd(fleetRow(account, ""))})

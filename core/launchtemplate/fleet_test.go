@@ -23,7 +23,7 @@ func TestPruneFleets(t *testing.T) {
 	}
 	for f, want := range kept {
 		if _, err := s.Fleet(ctx, f[0], f[1]); (err == nil) != want {
-			t.Errorf("%v: %v", f, err)
+			t.Errorf("Fleet(%v) after pruning: error %v, want kept = %v", f, err, want)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func versionRow(account, id string, n int64) []byte {
 }
 
 func encode(record any) []byte {
-	text, _ := json.Marshal(record) // strings, numbers and the present time cannot fail
+	text, _ := json.Marshal(record) // encoding strings, numbers and the current time cannot fail
 	return append([]byte{byte(schema)}, text...)
 }
 

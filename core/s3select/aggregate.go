@@ -2,7 +2,7 @@ package s3select
 
 import "strings"
 
-// aggregate is COUNT, SUM, AVG, MIN or MAX. It takes a value of each record, and evaluates to what they make.
+// aggregate is COUNT, SUM, AVG, MIN or MAX. It accumulates one value from each record, and evaluates to the result.
 type aggregate struct {
 	name  string
 	x     expr // nil for COUNT(*)
@@ -10,7 +10,7 @@ type aggregate struct {
 	total value
 }
 
-// take counts one record.
+// take adds one record to the aggregate.
 func (a *aggregate) take(e *env) error {
 	if a.x == nil {
 		a.n++
@@ -53,7 +53,7 @@ func (a *aggregate) take(e *env) error {
 			e.held -= len(s)
 		}
 		if s, ok := v.(string); ok {
-			v = strings.Clone(s) // a part of a record would keep all of it
+			v = strings.Clone(s) // a substring would keep the whole record in memory
 		}
 		if err := e.hold(v); err != nil {
 			return err

@@ -4,7 +4,7 @@ package s3select
 type Statement struct {
 	star    bool // SELECT *
 	columns []column
-	from    []step // into each document, behind S3Object
+	from    []step // path into each document, after S3Object
 	alias   string // of the record; "" when there is none
 	where   expr   // nil for all
 	limit   int64  // -1 for none
@@ -14,13 +14,13 @@ type Statement struct {
 // column is one item of the select list.
 type column struct {
 	value expr
-	name  string // of the output; "" lets the place decide
+	name  string // in the output; "" means a name derived from the position
 }
 
-// step leads from a value to one inside.
+// step is one step of a path, from a value to a value inside it.
 type step struct {
 	name     string
-	quoted   bool // the name must match in its case
+	quoted   bool // the name is case-sensitive
 	index    int
 	isIndex  bool
 	wildcard bool // [*] or .*: all items
@@ -46,7 +46,7 @@ type binary struct {
 	l, r expr
 }
 
-// is is IS [NOT] NULL, MISSING, TRUE, FALSE.
+// is represents IS [NOT] NULL, MISSING, TRUE or FALSE.
 type is struct {
 	x    expr
 	what string
@@ -71,7 +71,7 @@ type like struct {
 
 // cases is CASE [x] WHEN … THEN … ELSE … END.
 type cases struct {
-	x     expr // nil when the conditions stand for themselves
+	x     expr // nil for a searched CASE, whose WHEN clauses are conditions
 	whens []when
 	other expr // nil is NULL
 }

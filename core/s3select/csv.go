@@ -8,18 +8,18 @@ import (
 	"strings"
 )
 
-// CSVInput is the form of an object of CSV. The zero value of a field is its default.
+// CSVInput describes the format of a CSV object. The zero value of a field means its default.
 type CSVInput struct {
 	Header           string // NONE, USE or IGNORE
-	RecordDelimiter  string // of one or two characters; a line feed
+	RecordDelimiter  string // one or two characters; default: a line feed
 	FieldDelimiter   string // ,
 	Quote            string // "
-	Escape           string // of quotes inside of quotes; the quote itself
-	Comment          string // begins lines to be passed over; none
+	Escape           string // escapes a quote inside a quoted field; default: the quote itself
+	Comment          string // prefix of lines to skip; default: none
 	QuotedDelimiters bool   // a record delimiter between quotes is part of the field
 }
 
-// csvRecord is a record of CSV. Its fields are found by their place, _1, or by the names of the header.
+// csvRecord is a CSV record. Its fields are addressed by position, as in _1, or by the names in the header.
 type csvRecord struct {
 	fields []string
 	names  []string // of the header; nil when it is not used
@@ -46,7 +46,7 @@ func (r *csvRecord) at(i int) value {
 	return missing{}
 }
 
-// name is what field i is called in JSON.
+// name returns the name of field i in JSON output.
 func (r *csvRecord) name(i int) string {
 	if i < len(r.names) {
 		return r.names[i]
@@ -99,7 +99,7 @@ func newCSVReader(src io.Reader, c *CSVInput) (*csvReader, error) {
 	return r, nil
 }
 
-// skipRecord passes over the rest of a record.
+// skipRecord skips the rest of a record.
 func (c *csvReader) skipRecord() error {
 	last, start := byte(0), c.offset
 	for {
@@ -118,7 +118,7 @@ func (c *csvReader) skipRecord() error {
 	}
 }
 
-// errSkipped: for a while there were nothing but comments and empty lines.
+// errSkipped means that the reader has skipped many comments and empty lines without finding a record.
 var errSkipped = errors.New("s3select: no record yet")
 
 // header returns the first record.
@@ -130,7 +130,8 @@ func (c *csvReader) header() ([]string, error) {
 	}
 }
 
-// read returns the next record, which is good until the next read, and where it began; or errSkipped, after which it is called again.
+// read returns the next record, which is valid until the next read, and its start offset. After errSkipped, the caller
+// calls read again.
 func (c *csvReader) read() ([]string, int64, error) {
 	for begin := c.offset; ; {
 		start := c.offset
@@ -221,14 +222,14 @@ func (c *csvReader) scan() error {
 			}
 			begin, wasQuoted = len(c.buf), false
 		case wasQuoted && !inside && b == '\r' && c.record == "\n":
-			// before the end of the line, behind the quote
+			// after the closing quote, before the end of the line
 		default:
 			c.buf = append(c.buf, b)
 		}
 	}
 }
 
-// is reports whether b begins a delimiter, and takes the rest of it.
+// is reports whether b begins a delimiter, and consumes the rest of the delimiter.
 func (c *csvReader) is(b byte, delimiter string) bool {
 	if b != delimiter[0] {
 		return false

@@ -1,15 +1,16 @@
-// Package s3select answers SELECT statements over one object of CSV or JSON: the SQL of S3 Select.
+// Package s3select executes the SQL of S3 Select: SELECT statements over one CSV or JSON object.
 //
 //	SELECT s.name, CAST(s.age AS INT) + 1 AS next FROM S3Object s WHERE s.city LIKE 'B%' LIMIT 10
 //	SELECT COUNT(*), AVG(r.size) FROM S3Object[*].items[*] r
 //
-// Parse reads a statement; a Runner takes records from a reader one after the other and appends what is selected to a buffer.
+// Parse parses a statement. A Runner reads records from a reader one at a time and appends the selected data to a
+// buffer.
 //
-// Guarantees: memory is bounded by the limits below, whatever the statement and the data are, and so is the work (work.go); its caller is asked
-// now and then whether to go on, also within a record; no input makes it panic; a failure is an *Error with the code that S3 has for
-// it. It does no I/O but to read from the reader it was given.
+// Guarantees: for any statement and any data, memory is bounded by the limits below, and work by the limits in work.go.
+// The caller is asked periodically whether to continue, even within a record. No input causes a panic. A failure is an
+// *Error with S3's code for it. The package does no I/O except reading from the reader that it was given.
 //
-// Values of CSV are text. Where text meets a number it counts as one if it looks like one.
+// CSV values are text. When text is combined with a number, it is treated as a number if it parses as one.
 package s3select
 
 import "fmt"
@@ -23,7 +24,7 @@ const (
 	maxColumns   = 16 << 10  // fields of a record, items of a list
 )
 
-// Error is a failure of a statement or of the data, by S3's code.
+// Error is an error in a statement or in the data, with S3's error code.
 type Error struct {
 	Code    string
 	Message string

@@ -6,15 +6,15 @@ import (
 	"unicode/utf8"
 )
 
-// env is what an expression is evaluated on.
+// env is the context in which an expression is evaluated.
 type env struct {
 	record value
 	alias  string
 	now    time.Time
-	byName bool // fields are found by their names too, not by _1 alone
+	byName bool // fields can be addressed by name, not only by position such as _1
 
 	work
-	patterns map[*like]*pattern // the last one of each LIKE
+	patterns map[*like]*pattern // the last compiled pattern of each LIKE
 }
 
 func (l *literal) eval(*env) (value, error) { return l.v, nil }
@@ -23,7 +23,7 @@ func (p *path) eval(e *env) (value, error) {
 	steps := p.steps
 	first := steps[0]
 	if !first.quoted && (e.alias != "" && strings.EqualFold(first.name, e.alias) || e.alias == "" && strings.EqualFold(first.name, "S3Object")) {
-		// A field of that name comes after the record itself.
+		// The name refers to the record itself, even if a field has the same name.
 		if steps = steps[1:]; len(steps) == 0 {
 			return e.record, nil
 		}
@@ -42,7 +42,7 @@ func (p *path) eval(e *env) (value, error) {
 	return v, nil
 }
 
-// of is what a step leads to.
+// of applies a step to a value.
 func (s *step) of(v value, e *env) value {
 	switch v := v.(type) {
 	case *object:
@@ -78,7 +78,7 @@ func (u *unary) eval(e *env) (value, error) {
 	return arithmetic("-", int64(0), v)
 }
 
-// truth is v as a condition.
+// truth converts v to a condition.
 func truth(v value) (is, ok bool) {
 	switch v := v.(type) {
 	case bool:
@@ -130,7 +130,8 @@ func (b *binary) eval(e *env) (value, error) {
 	return arithmetic(b.op, l, r)
 }
 
-// logic is AND and OR of three values: what is unknown matters only when the other side does not decide.
+// logic implements three-valued AND and OR: an unknown operand matters only if the other operand does not decide the
+// result.
 func (b *binary) logic(e *env) (value, error) {
 	decides := b.op == "OR"
 	unknown := false
@@ -167,7 +168,7 @@ func (i *is) eval(e *env) (value, error) {
 	case "NULL":
 		yes = absent(v)
 		if s, csv := v.(string); csv && s == "" {
-			yes = e.csv() // a field of CSV that is empty
+			yes = e.csv() // an empty CSV field
 		}
 	case "MISSING":
 		_, yes = v.(missing)

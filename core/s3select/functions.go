@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 )
 
-// function gets arguments that have been evaluated; part is of dates.
+// function is called with evaluated arguments. part is the date part, for date functions.
 type function func(e *env, part string, args []value) (value, error)
 
 // signature is a function and how many arguments it takes.
@@ -16,7 +16,7 @@ type signature struct {
 	f           function
 }
 
-// functions are those of S3 Select. NULL and MISSING give NULL where nothing else is said.
+// functions holds the functions of S3 Select. Unless noted otherwise, a NULL or MISSING argument gives NULL.
 var functions = map[string]signature{
 	"COALESCE":         {1, maxColumns, coalesce},
 	"NULLIF":           {2, 2, nullIf},
@@ -60,7 +60,7 @@ func onText(f func(string) (value, error)) function {
 	}
 }
 
-// substring counts characters from 1, as SQL does: what lies before the first one takes off the length.
+// substring counts characters from 1, as SQL does. Positions before the first character count against the length.
 func substring(e *env, _ string, args []value) (value, error) {
 	for _, v := range args {
 		if absent(v) {

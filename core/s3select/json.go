@@ -10,14 +10,14 @@ import (
 	"unicode/utf8"
 )
 
-// jsonReader reads the values of an object of JSON, which follow each other.
+// jsonReader reads the consecutive values of a JSON object in S3.
 type jsonReader struct {
 	dec   *json.Decoder
 	src   *budget
 	limit int64 // bytes of one value
 }
 
-// budget ends a reader that gives too much for one value.
+// budget is a reader that fails if a single value is too large.
 type budget struct {
 	src  io.Reader
 	left int64
@@ -39,7 +39,7 @@ func newJSONReader(src io.Reader, limit int64) *jsonReader {
 	return &jsonReader{dec: json.NewDecoder(b), src: b, limit: limit}
 }
 
-// read returns the next value, and the offset behind it.
+// read returns the next value, and the offset after it.
 func (j *jsonReader) read() (value, int64, error) {
 	j.src.left = j.limit
 	var raw json.RawMessage
@@ -61,12 +61,12 @@ func (j *jsonReader) read() (value, int64, error) {
 	return v, j.dec.InputOffset(), err
 }
 
-// jsonParser makes a value of text that has been found to be JSON. Unlike package json it keeps the order of fields, and
-// numbers as they are.
+// jsonParser parses text that is already known to be valid JSON. Unlike package json, it preserves the order of fields
+// and the exact numbers.
 type jsonParser struct {
 	b    []byte
 	i    int
-	held int // bytes of memory that lists and objects take, about
+	held int // approximate bytes of memory that lists and objects use
 }
 
 func (p *jsonParser) space() byte {
@@ -80,7 +80,7 @@ func (p *jsonParser) value(depth int) (value, error) {
 	if depth > maxDepth {
 		return nil, fail(codeJSON, "The JSON is nested deeper than %d", maxDepth)
 	}
-	if p.held += 32; p.held > maxHeld { // a value, with the room that a list keeps for more
+	if p.held += 32; p.held > maxHeld { // a value, including the spare capacity of a list
 		return nil, fail(codeRecordSize, "A value of JSON takes more than %d bytes of memory", maxHeld)
 	}
 	switch c := p.space(); c {
@@ -244,7 +244,7 @@ func appendJSONText(b []byte, s string) []byte {
 			b = append(b, c)
 		default:
 			r, n := utf8.DecodeRuneInString(s[i:])
-			b = utf8.AppendRune(b, r) // what is no UTF-8 becomes U+FFFD
+			b = utf8.AppendRune(b, r) // invalid UTF-8 becomes U+FFFD
 			i += n
 			continue
 		}

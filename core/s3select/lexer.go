@@ -18,7 +18,7 @@ const (
 
 type token struct {
 	kind kind
-	text string // of words as written, of quoted ones and strings without their quotes
+	text string // words as written; quoted names and strings without their quotes
 	at   int    // offset in the statement
 }
 
@@ -79,7 +79,7 @@ func lex(s string) ([]token, error) {
 	return append(out, token{kind: tokEnd, at: len(s)}), nil
 }
 
-// follows reports whether a dot continues a path: s._1.5 is no number.
+// follows reports whether a dot continues a path: s._1.5 does not contain a number.
 func follows(out []token) bool {
 	if len(out) == 0 {
 		return false
@@ -88,7 +88,7 @@ func follows(out []token) bool {
 	return last.kind == tokWord || last.kind == tokQuoted || last.is("]")
 }
 
-// quoted reads a text between quotes, of which two stand for one inside.
+// quoted reads quoted text, in which a doubled quote stands for one quote.
 func quoted(s string, q byte) (text string, n int, ok bool) {
 	var b strings.Builder
 	for i := 1; i < len(s); i++ {
@@ -106,7 +106,7 @@ func quoted(s string, q byte) (text string, n int, ok bool) {
 	return "", 0, false
 }
 
-// number is the length of the number that s begins with.
+// number returns the length of the number at the beginning of s.
 func number(s string) int {
 	i := 0
 	digits := func() {

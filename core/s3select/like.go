@@ -5,8 +5,8 @@ import (
 	"unicode/utf8"
 )
 
-// pattern is one of LIKE: texts with a % between each two. A text of letters alone is found in a time that grows with what it is looked for in;
-// one with a _ may take the product of both lengths, which the query pays for.
+// pattern is a LIKE pattern: a list of texts separated by %. A text without _ is found in time linear in the input. A
+// text with _ may take the product of both lengths, which is charged to the query's budget.
 type pattern struct {
 	source string
 	escape rune
@@ -60,8 +60,8 @@ func parsePattern(source string, escape rune) (*pattern, error) {
 	return p, nil
 }
 
-// match reports whether all of s matches: the first text begins it, the last one ends it, and those between come in their order. When spend
-// returns false it gives up.
+// match reports whether all of s matches: s must begin with the first text, end with the last text, and contain the
+// other texts in order. match gives up when spend returns false.
 func (p *pattern) match(s string, spend func(int) bool) bool {
 	spend(len(s)/8 + len(p.texts))
 	first, last := p.texts[0], p.texts[len(p.texts)-1]
@@ -86,7 +86,7 @@ func (p *pattern) match(s string, spend func(int) bool) bool {
 	return true
 }
 
-// prefix is how many bytes at the beginning of s match, or -1.
+// prefix returns how many bytes at the beginning of s match, or -1.
 func (t *likeText) prefix(s string, spend func(int) bool) int {
 	if t.items == nil {
 		if strings.HasPrefix(s, t.literal) {
@@ -107,7 +107,7 @@ func (t *likeText) prefix(s string, spend func(int) bool) int {
 	return at
 }
 
-// suffix is how many bytes at the end of s match, or -1.
+// suffix returns how many bytes at the end of s match, or -1.
 func (t *likeText) suffix(s string, spend func(int) bool) int {
 	if t.items == nil {
 		if strings.HasSuffix(s, t.literal) {
@@ -129,7 +129,7 @@ func (t *likeText) suffix(s string, spend func(int) bool) int {
 	return len(s) - at
 }
 
-// find is where the first match in s ends, or -1.
+// find returns the end of the first match in s, or -1.
 func (t *likeText) find(s string, spend func(int) bool) int {
 	if t.items == nil {
 		if i := strings.Index(s, t.literal); i >= 0 {

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// expression reads an expression; the functions below it bind tighter, one after the other.
+// expression parses an expression. Each of the following functions parses operators of a higher precedence.
 func (p *parser) expression() (expr, error) {
 	if p.depth++; p.depth > maxDepth {
 		return nil, fail(codeUnsupported, "Expressions are nested deeper than %d", maxDepth)
@@ -22,13 +22,13 @@ func (p *parser) sum() (expr, error) { return p.chain(p.product, "+", "-", "||")
 
 func (p *parser) product() (expr, error) { return p.chain(p.sign, "*", "/", "%") }
 
-// chain reads operands with operators of one rank between them.
+// chain parses operands joined by operators of the same precedence.
 func (p *parser) chain(operand func() (expr, error), ops ...string) (expr, error) {
 	l, err := operand()
 	if err != nil {
 		return nil, err
 	}
-	// A long chain is as deep as it is long when it is evaluated.
+	// Evaluating a chain recurses once for each operand.
 	for n := 0; ; n++ {
 		op := ""
 		for _, o := range ops {
@@ -186,7 +186,7 @@ func (p *parser) primary() (expr, error) {
 	return nil, p.unexpected("expected an expression")
 }
 
-// word reads what begins with a word: a keyword, a function or a path.
+// word parses an expression that begins with a word: a keyword, a function or a path.
 func (p *parser) word(t token) (expr, error) {
 	upper := strings.ToUpper(t.text)
 	switch upper {
@@ -259,7 +259,8 @@ func (p *parser) cases() (expr, error) {
 	return x, p.expect("END")
 }
 
-// call reads the arguments of a function, whose parenthesis is open. Some have words between them.
+// call parses the arguments of a function, after the opening parenthesis. Some functions have keywords between their
+// arguments.
 func (p *parser) call(name string) (expr, error) {
 	switch name {
 	case "COUNT", "SUM", "AVG", "MIN", "MAX":
@@ -374,7 +375,7 @@ func (p *parser) cast() (expr, error) {
 	default:
 		return nil, fail(codeUnsupported, "There is no type %.64q", to)
 	}
-	if p.accept("(") { // a precision, which nothing here depends on
+	if p.accept("(") { // a precision, which is ignored
 		if _, err := p.list(); err != nil {
 			return nil, err
 		}

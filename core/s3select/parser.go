@@ -26,7 +26,7 @@ type parser struct {
 	tokens []token
 	pos    int
 	depth  int
-	inSum  bool // inside of an aggregate, which holds no other
+	inSum  bool // inside an aggregate; aggregates cannot be nested
 	st     *Statement
 }
 
@@ -40,7 +40,7 @@ func (p *parser) next() token {
 	return t
 }
 
-// accept takes the next token if it is one of these keywords or symbols in order.
+// accept consumes the next tokens if they are the given keywords or symbols, in order.
 func (p *parser) accept(texts ...string) bool {
 	for i, text := range texts {
 		if p.pos+i >= len(p.tokens) || !p.tokens[p.pos+i].is(text) {
@@ -119,7 +119,7 @@ func (p *parser) selectList() error {
 		return nil
 	}
 	for {
-		// alias.* is everything, too.
+		// alias.* also selects everything.
 		if t := p.peek(); t.kind == tokWord && p.pos+2 < len(p.tokens) && p.tokens[p.pos+1].is(".") && p.tokens[p.pos+2].is("*") {
 			p.pos += 3
 			p.st.star = true
@@ -229,7 +229,7 @@ func (p *parser) steps(s []step) ([]step, error) {
 	}
 }
 
-// resolve takes the alias off the paths, and refuses a mix of aggregates and columns.
+// resolve removes the alias from the paths, and refuses a mix of aggregates and columns.
 func (p *parser) resolve() error {
 	if len(p.st.sums) == 0 {
 		return nil

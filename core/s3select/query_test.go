@@ -17,7 +17,7 @@ const shop = `{"id":1,"user":{"name":"ann","tags":["a","b"]},"price":1.50,"ok":t
 {"id":2,"user":{"name":"bob","tags":[]},"price":20,"ok":false,"note":null}
 {"id":3,"user":{"name":"eve"},"price":-3e2}`
 
-// run carries a statement out, with an answer in JSON.
+// run executes a statement and returns its output as JSON.
 func run(statement string, in Input, data string) (string, error) {
 	return runTo(statement, in, Output{}, data)
 }
@@ -111,7 +111,7 @@ func TestStatements(t *testing.T) {
 	}
 }
 
-func TestOutputs(t *testing.T) {
+func TestOutputFormats(t *testing.T) {
 	data := `{"a":"x,y","b":"q\"r","c":[1,{"z":null}],"d":1.0,"e":"p q"}`
 	semicolon := ";"
 	for _, tc := range []struct {
@@ -128,7 +128,7 @@ func TestOutputs(t *testing.T) {
 	}
 }
 
-func TestFailures(t *testing.T) {
+func TestInvalidQueriesReturnErrorCodes(t *testing.T) {
 	deep := strings.Repeat("(", 100) + "1" + strings.Repeat(")", 100)
 	for _, tc := range []struct {
 		in   Input
@@ -201,11 +201,11 @@ func TestCompression(t *testing.T) {
 	}
 	bz, _ := base64.StdEncoding.DecodeString("QlpoOTFBWSZTWcEGo8kAAADZgAAQQAAAEAAQIAAhAIKQLuSKcKEhgg1Hkg==")
 	if len(bz) > 0 {
-		_, _ = run("select * from S3Object", Input{CSV: &CSVInput{}, Compression: "BZIP2"}, string(bz)) // whatever it is: no panic
+		_, _ = run("select * from S3Object", Input{CSV: &CSVInput{}, Compression: "BZIP2"}, string(bz)) // any result is fine, but not a panic
 	}
 }
 
-// TestScanRanges: ranges that lie side by side give each record once.
+// Adjacent scan ranges return each record exactly once.
 func TestScanRanges(t *testing.T) {
 	var data strings.Builder
 	for i := range 100 {
@@ -235,7 +235,7 @@ func TestScanRanges(t *testing.T) {
 				}
 				in.LastStart = int64(last - from)
 				if in.LastStart == 0 {
-					in.LastStart = -2 // the helper takes 0 for none
+					in.LastStart = -2 // the helper treats 0 as unset
 				}
 				part, err := runFrom("select * from S3Object", in, tc.data[from:], int64(last-from))
 				if err != nil {
@@ -278,7 +278,7 @@ func FuzzQuery(f *testing.F) {
 			got, err := run(sql, in, data)
 			var e *Error
 			if err != nil && !errors.As(err, &e) {
-				t.Errorf("%v", err)
+				t.Errorf("the query failed with %v, want an *Error or success", err)
 			}
 			if len(got) > 64*(len(data)+len(sql)+100)*(len(sql)+1) {
 				t.Errorf("%d bytes come of %d", len(got), len(data))

@@ -12,35 +12,35 @@ import (
 	"time"
 )
 
-// Input is the form of the object: CSV or JSON.
+// Input describes the format of the object: CSV or JSON.
 type Input struct {
 	Compression string    // NONE, GZIP or BZIP2; "" is NONE
 	CSV         *CSVInput // or
 	JSON        string    // LINES or DOCUMENT
-	// Only records that begin up to this offset of what is read are looked at; negative is all.
+	// Only records that begin at or before this offset in the reader are processed. A negative value means all records.
 	LastStart int64
-	// The first record that is read may begin before the reader does, and is passed over.
+	// The reader may begin in the middle of a record, so the first record is skipped.
 	Partial bool
-	// The fields' names when the reader begins behind the header.
+	// The names of the fields, if the reader begins after the header.
 	Names []string
 }
 
-// CSVOutput is the form of an answer in CSV. The zero value of a field is its default.
+// CSVOutput describes the format of CSV output. The zero value of a field means its default.
 type CSVOutput struct {
 	QuoteAlways     bool
-	Escape          string // of quotes inside of quotes; the quote itself
+	Escape          string // escapes a quote inside a quoted field; default: the quote itself
 	RecordDelimiter string
 	FieldDelimiter  string
 	Quote           string
 }
 
-// Output is the form of the answer: CSV or JSON.
+// Output describes the format of the result: CSV or JSON.
 type Output struct {
 	CSV  *CSVOutput // or
 	JSON *string    // the record delimiter; "" is a line feed
 }
 
-// Runner carries a statement out.
+// Runner executes a statement.
 type Runner struct {
 	st   *Statement
 	env  env
@@ -59,8 +59,8 @@ type Runner struct {
 	started bool
 }
 
-// NewRunner prepares the statement for the object that src gives. It calls pause every few milliseconds of work, if there is one, and ends
-// with the error that it returns.
+// NewRunner prepares the statement for the object in src. If pause is not nil, the Runner calls it after every few
+// milliseconds of work, and stops if it returns an error.
 func NewRunner(st *Statement, in Input, out Output, src io.Reader, pause func() error) (*Runner, error) {
 	own := *st
 	r := &Runner{st: &own, in: in, out: out, left: st.limit, raw: &counted{src: src}}
@@ -99,14 +99,14 @@ func NewRunner(st *Statement, in Input, out Output, src io.Reader, pause func() 
 	return r, err
 }
 
-// Scanned is how many bytes of the object were read.
+// Scanned returns how many bytes of the object were read.
 func (r *Runner) Scanned() int64 { return r.raw.n }
 
-// Processed is how many bytes those are without compression.
+// Processed returns how many bytes were read, after decompression.
 func (r *Runner) Processed() int64 { return r.plain.n }
 
-// Next looks at one record and appends what is selected of it to dst. It returns io.EOF when there are no more, with what
-// the aggregates made.
+// Next processes one record and appends the selected data to dst. When there are no more records, it appends the
+// results of the aggregates and returns io.EOF.
 func (r *Runner) Next(dst []byte) ([]byte, error) {
 	if r.done || r.left == 0 && len(r.st.sums) == 0 {
 		return dst, io.EOF
@@ -173,7 +173,7 @@ func (r *Runner) read() (value, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.offset = end + 1 // behind the line feed
+		r.offset = end + 1 // after the line feed
 		r.queue = r.env.expand(r.queue[:0], v, r.st.from)
 	}
 	v := r.queue[0]
@@ -181,7 +181,7 @@ func (r *Runner) read() (value, error) {
 	return v, nil
 }
 
-// skipLine passes over the rest of a line that began before the reader.
+// skipLine skips the rest of a line that began before the start of the reader.
 func (r *Runner) skipLine() error {
 	br := bufio.NewReaderSize(r.plain, 64<<10)
 	n := int64(0)
@@ -279,7 +279,7 @@ func (e *env) expand(out []value, v value, steps []step) []value {
 	return out
 }
 
-// write appends what is selected of the record.
+// write appends the selected data of the record.
 func (r *Runner) write(dst []byte) ([]byte, error) {
 	if r.st.star {
 		return r.writeAll(dst)
@@ -326,7 +326,7 @@ func (r *Runner) write(dst []byte) ([]byte, error) {
 
 func (r *Runner) tooLong(n int) error {
 	if n > MaxDocument {
-		return fail(codeRecordSize, "A record of the answer is longer than %d bytes", MaxDocument)
+		return fail(codeRecordSize, "A record of the result is longer than %d bytes", MaxDocument)
 	}
 	return nil
 }
@@ -385,7 +385,7 @@ func (c CSVOutput) withDefaults() CSVOutput {
 	return c
 }
 
-// append writes a field, in quotes when it must be.
+// append writes a field, quoted if necessary.
 func (c *CSVOutput) append(dst []byte, s string) []byte {
 	if !c.QuoteAlways && !strings.Contains(s, c.FieldDelimiter) && !strings.Contains(s, c.RecordDelimiter) &&
 		!strings.Contains(s, c.Quote) && !strings.ContainsAny(s, "\r\n") {
@@ -396,7 +396,7 @@ func (c *CSVOutput) append(dst []byte, s string) []byte {
 	return append(dst, c.Quote...)
 }
 
-// unzipper opens the archive at the first read, and gives its failures their code.
+// unzipper opens the archive at the first read, and converts decompression errors to S3's error code.
 type unzipper struct {
 	src *bufio.Reader
 	z   *gzip.Reader

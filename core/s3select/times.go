@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// layouts are the forms of a timestamp, from ISO 8601: a date may end early, and midnight is then meant.
+// layouts lists the ISO 8601 formats of a timestamp. A date without a time means midnight.
 var layouts = [...]string{time.RFC3339Nano, "2006-01-02T15:04:05.999999999", "2006-01-02T15:04Z07:00", "2006-01-02T15:04",
 	"2006-01-02T", "2006-01-02", "2006-01T", "2006T", "2006-01-02 15:04:05"}
 
@@ -28,7 +28,7 @@ func asTime(v value) (time.Time, bool) {
 
 func formatTime(t time.Time) string { return t.Format(time.RFC3339Nano) }
 
-// patternParts are the letters of date patterns with Go's form of them, longer ones first.
+// patternParts lists the letters of date patterns with their Go layouts, longest first.
 var patternParts = [...]struct{ pattern, layout string }{
 	{"yyyy", "2006"}, {"MMMM", "January"}, {"MMM", "Jan"}, {"XXXXX", "Z07:00"}, {"XXXX", "Z0700"}, {"XXX", "Z07:00"}, {"xxxxx", "-07:00"},
 	{"xxxx", "-0700"}, {"xxx", "-07:00"}, {"yy", "06"}, {"MM", "01"}, {"dd", "02"}, {"hh", "03"}, {"HH", "15"}, {"mm", "04"}, {"ss", "05"},
@@ -36,7 +36,7 @@ var patternParts = [...]struct{ pattern, layout string }{
 	{"X", "Z07"}, {"x", "-07"},
 }
 
-// layoutOf is Go's layout of a pattern such as yyyy-MM-dd'T'HH:mm:ss.
+// layoutOf returns the Go layout for a pattern such as yyyy-MM-dd'T'HH:mm:ss.
 func layoutOf(pattern string) (string, error) {
 	var b strings.Builder
 	for i := 0; i < len(pattern); {
@@ -82,7 +82,7 @@ func layoutOf(pattern string) (string, error) {
 	return b.String(), nil
 }
 
-// digitsOrNames reports whether Go would take a quoted text for a part of its own layout.
+// digitsOrNames reports whether Go would mistake quoted text for an element of a layout.
 func digitsOrNames(s string) bool {
 	return s != "" && s != time.Time{}.Format(s)
 }

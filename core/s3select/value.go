@@ -11,16 +11,16 @@ import (
 // value is one of: nil (NULL), missing, bool, int64, float64, string, time.Time, []value, *object.
 type value any
 
-// missing is what is not there, which is not NULL.
+// missing is SQL's MISSING: an absent value, which differs from NULL.
 type missing struct{}
 
-// object is a JSON object or a record of CSV: names in order. Names may come twice; the first counts.
+// object is a JSON object or a CSV record, with its names in order. If a name occurs twice, the first occurrence wins.
 type object struct {
 	names  []string
 	values []value
 }
 
-// get finds a field. A name without quotes matches in any case.
+// get finds a field. An unquoted name matches case-insensitively.
 func (o *object) get(name string, exact bool) value {
 	for i, n := range o.names {
 		if n == name {
@@ -66,7 +66,7 @@ func parseNumber(s string) (value, bool) {
 	return f, err == nil
 }
 
-// asNumber is v as a number. Text is one if it looks like one.
+// asNumber converts v to a number. Text is converted if it parses as a number.
 func asNumber(v value) (value, bool) {
 	switch v := v.(type) {
 	case int64, float64:
@@ -87,7 +87,7 @@ func toFloat(v value) float64 {
 	return math.NaN()
 }
 
-// compare orders two values that are there; ok is false when they are not comparable.
+// compare orders two values that are neither NULL nor MISSING. ok is false if they are not comparable.
 func compare(a, b value) (order int, ok bool) {
 	switch x := a.(type) {
 	case bool:
@@ -136,7 +136,7 @@ func ordinal(b bool) int {
 	return 0
 }
 
-// equal is compare for values of any kind.
+// equal reports whether two values of any kind are equal.
 func equal(a, b value) bool {
 	order, ok := compare(a, b)
 	return ok && order == 0
@@ -202,7 +202,7 @@ func integers(op string, i, j int64) (value, error) {
 	return r, nil
 }
 
-// text is v as text; objects and lists are JSON.
+// text converts v to text. Objects and lists become JSON.
 func text(v value) string {
 	switch v := v.(type) {
 	case nil, missing:

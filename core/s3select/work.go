@@ -2,12 +2,13 @@ package s3select
 
 import "io"
 
-// costs are what a query may take. A step is about what comparing a few bytes takes, so a processor does some hundred million in a second.
+// costs holds the limits on the work of a query. A step costs about as much as comparing a few bytes, so a processor
+// does some hundred million steps per second.
 type costs struct {
 	record     int64 // steps on one record
-	free       int64 // steps of the query, beside perByte of each byte that it looks at
+	free       int64 // steps of the query, in addition to perByte for each byte that it processes
 	perByte    int64
-	unpack     int64 // bytes that an archive may unpack to, beside unpackRate for each of its bytes
+	unpack     int64 // bytes that an archive may decompress to, in addition to unpackRate for each compressed byte
 	unpackRate int64
 }
 
@@ -16,22 +17,23 @@ func defaultCosts() costs {
 }
 
 const (
-	workBetween = 1 << 20         // steps and bytes between two calls of the pause
+	workBetween = 1 << 20         // steps and bytes between two calls of pause
 	maxHeld     = 8 * MaxDocument // bytes of memory that the values of one document may take
 )
 
-// work counts what a query costs, and ends it when that is too much.
+// work counts the cost of a query, and ends the query when it exceeds its limits.
 type work struct {
 	costs
-	pause func() error // called now and then; nil for never
-	since int64        // steps since it was
+	pause func() error // called periodically; may be nil
+	since int64        // steps since pause was last called
 	spent int64        // on this record
 	total int64
 	held  int   // bytes of texts that are kept for the rest of an expression, or of the query
 	err   error // why the query has to end
 }
 
-// spend counts n steps and reports whether to go on. Whoever has little left to do need not look: eval does.
+// spend counts n steps and reports whether to continue. A caller with little work left may ignore the result, because
+// eval checks it too.
 func (w *work) spend(n int) bool {
 	w.spent += int64(n)
 	if w.since += int64(n); w.since >= workBetween {
@@ -50,7 +52,7 @@ func (w *work) look() {
 	}
 }
 
-// next begins a record; read is how many bytes have been looked at by now.
+// next begins a record. read is the number of bytes processed so far.
 func (w *work) next(read int64) error {
 	w.total += w.spent
 	w.spent = 0
@@ -62,14 +64,14 @@ func (w *work) next(read int64) error {
 
 var errCost = fail(codeCost, "The query takes too many steps for the object; make the expression simpler")
 
-// eval is the value of x.
+// eval returns the value of x.
 func (e *env) eval(x expr) (value, error) {
 	e.spend(1)
 	if e.err != nil {
 		return nil, e.err
 	}
 	v, err := x.eval(e)
-	if s, ok := v.(string); ok { // whoever gets it looks at it
+	if s, ok := v.(string); ok { // charge for the caller's scan of the string
 		e.spend(len(s) / 8)
 	}
 	if e.err != nil {
@@ -78,14 +80,14 @@ func (e *env) eval(x expr) (value, error) {
 	return v, err
 }
 
-// text is v as text.
+// text converts v to text.
 func (e *env) text(v value) string {
 	s := text(v)
 	e.spend(len(s) / 8)
 	return s
 }
 
-// hold counts the text that v is, which is kept.
+// hold counts the memory of v, if v is text that is retained.
 func (w *work) hold(v value) error {
 	if s, ok := v.(string); ok {
 		w.held += len(s)
@@ -96,12 +98,12 @@ func (w *work) hold(v value) error {
 	return nil
 }
 
-// counted counts what is read.
+// counted is a reader that counts the bytes read.
 type counted struct {
 	src  io.Reader
 	n    int64
-	work *work    // told of each byte, if any
-	raw  *counted // what is unpacked, if anything is; then there is work
+	work *work    // notified of each byte; may be nil
+	raw  *counted // the compressed input, if there is any; then work is set too
 }
 
 func (c *counted) Read(p []byte) (int, error) {

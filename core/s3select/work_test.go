@@ -36,7 +36,8 @@ func TestLike(t *testing.T) {
 	}
 }
 
-// Patterns with many wildcards and long ones take a time that grows with the text: the example took the product of the lengths.
+// The time to match long patterns with many wildcards is linear in the text. A naive matcher needs the product of both
+// lengths.
 func TestLikeIsLinear(t *testing.T) {
 	for _, pattern := range []string{strings.Repeat("%a", 2000) + "%b", "%" + strings.Repeat("a", 2000) + "b%", strings.Repeat("%ab", 1000)} {
 		_, short := tryLike(t, pattern, strings.Repeat("a", 100_000))
@@ -47,8 +48,8 @@ func TestLikeIsLinear(t *testing.T) {
 	}
 }
 
-// runAll carries a statement out and returns how it ended.
-// A change of the costs keeps tests short.
+// runAll executes a statement to its end and returns the outcome. Tests can change the costs so that they finish
+// sooner.
 func runAll(t *testing.T, sql string, in Input, src io.Reader, pause func() error, change ...func(*costs)) (records int, err error) {
 	t.Helper()
 	st, err := Parse(sql)
@@ -77,8 +78,8 @@ func wantCode(t *testing.T, what string, err error, code string) {
 	}
 }
 
-// A record on which an expression works for long ends the query, and so do many that take long together: LIKE with _ within a long text, and one
-// conversion for each word of the statement.
+// A query ends if one record takes too much work, or if many records do so together. The cases are LIKE with _ in a
+// long text, and one conversion for each word of the statement.
 func TestQueriesHaveABudget(t *testing.T) {
 	long := strings.Repeat("a", 100_000)
 	csv := Input{CSV: &CSVInput{}, LastStart: -1}
@@ -103,8 +104,8 @@ func TestQueriesHaveABudget(t *testing.T) {
 	}
 }
 
-// What an expression keeps is bounded too.
-func TestQueriesKeepLittle(t *testing.T) {
+// The memory that an expression retains is bounded.
+func TestQueryMemoryIsBounded(t *testing.T) {
 	long := strings.Repeat("a", MaxRecord-1)
 	csv := Input{CSV: &CSVInput{}, LastStart: -1}
 	for _, sql := range []string{
@@ -119,7 +120,7 @@ func TestQueriesKeepLittle(t *testing.T) {
 	wantCode(t, "JSON", err, codeRecordSize)
 }
 
-// The caller can end a query at any time: between records, within one, and where there are none.
+// The caller can stop a query at any time: between records, within a record, and in input that has no records.
 func TestQueriesCanBeStopped(t *testing.T) {
 	stopped := errors.New("stopped")
 	csv := Input{CSV: &CSVInput{Comment: "#"}, LastStart: -1}
@@ -154,7 +155,7 @@ func (e *endless) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// Comments and empty lines for which there is no end do not keep Next from returning, so that its caller can answer meanwhile.
+// Next returns even on an endless input of comments and empty lines, so that its caller can respond in the meantime.
 func TestNextReturnsWithoutARecord(t *testing.T) {
 	st, err := Parse("select 1 from S3Object")
 	if err != nil {
@@ -169,7 +170,8 @@ func TestNextReturnsWithoutARecord(t *testing.T) {
 	}
 }
 
-// A small archive that unpacks to hundreds of millions of records is given up; one as logs make it is not.
+// A small archive that decompresses to hundreds of millions of records is rejected. A typical compressed log is
+// accepted.
 func TestArchivesUnpackToALimit(t *testing.T) {
 	pack := func(n int, line func(int) string) []byte {
 		var b bytes.Buffer

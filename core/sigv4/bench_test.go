@@ -20,7 +20,7 @@ func put(t testing.TB) sigv4.Request {
 	}
 }
 
-// sign puts the right signature on a request with an empty one.
+// sign fills in the correct signature of a request whose signature is empty.
 func sign(t testing.TB, r sigv4.Request, secret string) sigv4.Request {
 	t.Helper()
 	auth := &r.Headers[len(r.Headers)-1]
@@ -72,8 +72,8 @@ func BenchmarkVerifyV2(b *testing.B) {
 	}
 }
 
-// TestAllocations bounds what a signature costs: every request has one.
-func TestAllocations(t *testing.T) {
+// The allocations for verifying a signature are bounded, because every request pays for them.
+func TestVerificationAllocatesLittle(t *testing.T) {
 	r := sign(t, put(t), "secret")
 	v := mustVerifier(t, sigv4.Config{})
 	n := testing.AllocsPerRun(100, func() {
@@ -81,7 +81,7 @@ func TestAllocations(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if n > 8 { // 4, and more where the race detector makes pools forget
+	if n > 8 { // normally 4, but more under the race detector, which makes sync.Pool drop items
 		t.Errorf("%v allocations, want 8 at most", n)
 	}
 }

@@ -10,16 +10,16 @@ import (
 type scratch struct {
 	buf    []byte  // the canonical request
 	enc    []byte  // encoded query parameters
-	params []param // where they lie in enc
+	params []param // their positions in enc
 	used   []bool  // which of Request.Headers were signed
 }
 
 // param is an encoded name and value: enc[name:value] and enc[value:end].
 type param struct{ name, value, end int }
 
-// variant is a set of deviations from the canonical form that clients in the field are known to sign with.
-// Each describes the very same request, so accepting it gives nobody anything; they are tried only
-// after the regular form did not match.
+// variant is a set of deviations from the canonical form that real clients are known to sign with. Each deviation
+// describes the same request, so accepting it grants nothing extra. Deviations are tried only after the regular form
+// has failed to match.
 type variant uint8
 
 const (
@@ -33,7 +33,7 @@ const (
 	regular      variant = 0
 )
 
-// unreserved marks the bytes that S3 leaves bare in paths and queries.
+// unreserved marks the bytes that S3 does not escape in paths and queries.
 var unreserved = func() (t [256]bool) {
 	for c := range 256 {
 		b := byte(c)
@@ -60,7 +60,7 @@ func unhex(c byte) (byte, bool) {
 	return 0, false
 }
 
-// escapeAt decodes the escape sequence at s[i], if there is a whole one.
+// escapeAt decodes the escape sequence at s[i], if it is complete.
 func escapeAt(s string, i int) (c byte, ok bool) {
 	if s[i] != '%' || i+2 >= len(s) {
 		return 0, false

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestParseBasic holds the short way against the long one, on dates that are right and on some that are nearly.
+// TestParseBasic compares the fast date parser with the general one, on valid and almost valid dates.
 func TestParseBasic(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	inputs := []string{

@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
-// BenchmarkSignatureAndDecision measures what a request costs before its operation begins, with 10,000 users of 10 policies each.
-// "users" lets all of them take turns, so that little of a user is in the processor's caches.
+// BenchmarkSignatureAndDecision measures what a request costs before its operation begins, with 10,000 users of 10
+// policies each. The case "users" cycles through all users, so that little of a user's data is in the CPU caches.
 func BenchmarkSignatureAndDecision(b *testing.B) {
 	ctx := b.Context()
 	check := func(err error) {
@@ -35,7 +35,7 @@ func BenchmarkSignatureAndDecision(b *testing.B) {
 		return sign(b, r, secret.Reveal())
 	}
 	var roots, users []sigv4.Request
-	for i := range 10_002 { // in two accounts, because of their quota
+	for i := range 10_002 { // in two accounts, because of the quota of users per account
 		u, key, err := s.CreateUser(ctx, fmt.Sprint("user", i), iam.CreateUserOptions{AccountID: fmt.Sprint(100000000000 + i%2)})
 		check(err)
 		if u.Owner {
@@ -54,7 +54,7 @@ func BenchmarkSignatureAndDecision(b *testing.B) {
 			b.ReportAllocs()
 			runtime.LockOSThread()
 			defer runtime.UnlockOSThread()
-			cpu := func() int64 { // unlike the time of the clock, it means something on a busy machine too
+			cpu := func() int64 { // unlike wall-clock time, CPU time is meaningful on a busy machine
 				var t unix.Timespec
 				check(unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t))
 				return t.Nano()

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// Reason is why a request was refused. The values are the codes that S3 uses; other front ends translate.
+// Reason is why a request was refused. The values are S3's error codes, which other front ends translate.
 type Reason = errs.Reason
 
 // The reasons.
@@ -16,17 +16,17 @@ const (
 	AccessDenied                      Reason = "AccessDenied"
 	AuthorizationHeaderMalformed      Reason = "AuthorizationHeaderMalformed"
 	AuthorizationQueryParametersError Reason = "AuthorizationQueryParametersError"
-	InvalidAccessKeyID                Reason = "InvalidAccessKeyId" // the caller's: the key is unknown
+	InvalidAccessKeyID                Reason = "InvalidAccessKeyId" // detected by the caller: the key is unknown
 	InvalidArgument                   Reason = "InvalidArgument"
 	InvalidRequest                    Reason = "InvalidRequest"
-	InvalidToken                      Reason = "InvalidToken" // the caller's: the session token is unknown
+	InvalidToken                      Reason = "InvalidToken" // detected by the caller: the session token is unknown
 	MissingSecurityHeader             Reason = "MissingSecurityHeader"
 	NotImplemented                    Reason = "NotImplemented"
 	RequestTimeTooSkewed              Reason = "RequestTimeTooSkewed"
 	SignatureDoesNotMatch             Reason = "SignatureDoesNotMatch"
 )
 
-// Error is a refusal. Details are the further elements of S3's error body, in S3's order.
+// Error is the rejection of a signature. Details are the additional elements of S3's error body, in S3's order.
 type Error struct {
 	Reason  Reason
 	Message string
@@ -46,7 +46,7 @@ func (e *Error) Detail(name string) string {
 	return ""
 }
 
-// Kind is the class of the refusal in core's vocabulary.
+// Kind returns the errs.Kind of the error.
 func (e *Error) Kind() errs.Kind {
 	switch e.Reason {
 	case AccessDenied, RequestTimeTooSkewed, SignatureDoesNotMatch, InvalidAccessKeyID:
@@ -57,7 +57,7 @@ func (e *Error) Kind() errs.Kind {
 	return errs.Invalid
 }
 
-// As makes the refusal readable as an *errs.E too, so that errs.KindOf and errs.ReasonOf work on it.
+// As converts the error to an *errs.E, so that errs.KindOf and errs.ReasonOf work on it.
 func (e *Error) As(target any) bool {
 	t, ok := target.(**errs.E)
 	if !ok {
@@ -71,7 +71,7 @@ func (e *Error) As(target any) bool {
 	return true
 }
 
-// UnknownKey is the refusal of a key id that the caller does not know.
+// UnknownKey returns the error for a key id that the caller does not know.
 func UnknownKey(accessKeyID string) *Error {
 	return &Error{
 		Reason:  InvalidAccessKeyID,
@@ -121,8 +121,8 @@ func severalMechanisms() *Error {
 		"Signature query string parameter or the Authorization header should be specified")
 }
 
-// mismatch is the refusal of a wrong signature. It repeats what the server signed, so that the author of
-// a client can compare; all of it came from the request.
+// mismatch returns the error for a wrong signature. The error contains what the server signed, so that the author of a
+// client can compare it. All of that text came from the request.
 func mismatch(a *Auth, canonical, toSign string) *Error {
 	e := refuse(SignatureDoesNotMatch, "The request signature we calculated does not match the signature you provided. "+
 		"Check your key and signing method.").

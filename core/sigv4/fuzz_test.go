@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/sigv4"
 )
 
-// FuzzParse: whatever a request contains, parsing and verifying neither panic nor accept it.
+// FuzzParse checks that parsing and verifying an arbitrary request neither panics nor accepts the request.
 func FuzzParse(f *testing.F) {
 	good := "AWS4-HMAC-SHA256 Credential=" + v4Scope + ", SignedHeaders=" + v4Signed + ", Signature=" + zeroSig
 	f.Add("GET", "/b/k", "", "localhost", good, "20260301T120000Z", "x-amz-meta-a", "v", "", byte(0))
@@ -123,7 +123,7 @@ func referenceCanonical(r *sigv4.Request, query string, signed []string, payload
 	return b.String()
 }
 
-// FuzzCanonical: a request signed over the reference's canonical form verifies.
+// FuzzCanonical checks that a request verifies if it was signed with the result of referenceCanonical.
 func FuzzCanonical(f *testing.F) {
 	f.Add("/b/k", "a=b&c", "v", "w")
 	f.Add("/b//%2f/./../+%zz%", "+=%20&&=x&a=%&a=1&b", " a  b ", "\t")

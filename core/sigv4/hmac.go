@@ -26,8 +26,8 @@ func (h hashName) sum(secret, msg string) []byte {
 	return m.Sum(nil)
 }
 
-// HMAC is HMAC-SHA256 with a key of one hash: the step from which signing keys and V4 signatures are
-// made. Unlike crypto/hmac it does not allocate for the short messages that are signed here.
+// HMAC computes HMAC-SHA256 with a key that is one hash long. Signing keys and V4 signatures are built from this step.
+// Unlike crypto/hmac, it does not allocate for the short messages that are signed here.
 func HMAC(key *[32]byte, msg []byte) [32]byte {
 	const block = sha256.BlockSize
 	var stack [block + 448]byte
@@ -56,7 +56,7 @@ func HMAC(key *[32]byte, msg []byte) [32]byte {
 	return sha256.Sum256(outer[:])
 }
 
-// DeriveKey makes the V4 signing key of one day, region and service.
+// DeriveKey derives the V4 signing key for a day, region and service.
 func DeriveKey(secret, date, region, service string) [32]byte {
 	m := hmac.New(sha256.New, []byte("AWS4"+secret))
 	m.Write([]byte(date))

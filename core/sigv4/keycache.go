@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// keyCache remembers signing keys: deriving one costs four HMACs, and a client uses the same one all day.
-// It holds two generations; when the young one is full it becomes the old one, and what is used again is
-// carried over. So the cache is bounded, and keys of past days and deleted users leave it.
+// keyCache caches signing keys, because deriving a key costs four HMACs and a client uses the same key all day. The
+// cache has two generations. When the young generation is full, it becomes the old one, and entries that are used again
+// move to the new young generation. So the cache is bounded, and keys of past days and deleted users are evicted.
 type keyCache struct {
 	size int // of one generation
 
@@ -20,7 +20,7 @@ type keyCache struct {
 
 type keyID struct{ accessKeyID, date, region, service string }
 
-// keyEntry holds the strings of its id in memory of its own; they stand in for the request's in Verified.
+// keyEntry holds its own copies of the strings in its id. Verified uses these copies instead of the request's strings.
 type keyEntry struct {
 	keyID
 	secret string
@@ -33,8 +33,9 @@ func newKeyCache(size int) *keyCache {
 	return c
 }
 
-// get returns the entry of id for secret, deriving it if need be. When fresh is set the entry is not yet
-// remembered: put it once it has verified a signature, so that strangers cannot push out the keys of users.
+// get returns the entry of id for secret, and derives it if necessary. If fresh is true, the entry is not cached yet.
+// The caller calls put only after the entry has verified a signature, so that unauthenticated clients cannot evict the
+// keys of users.
 func (c *keyCache) get(id keyID, secret string) (e *keyEntry, fresh bool) {
 	c.mu.RLock()
 	e = c.mu.young[id]
@@ -58,7 +59,7 @@ func (c *keyCache) get(id keyID, secret string) (e *keyEntry, fresh bool) {
 	}, true
 }
 
-// put remembers e.
+// put adds e to the cache.
 func (c *keyCache) put(e *keyEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -100,8 +100,8 @@ var dateLayouts = [...]string{
 	"Mon, _2 Jan 2006 15:04:05 -0700",
 }
 
-// requestTime reads the time of a request from x-amz-date or else Date. A header that is there but
-// unreadable is an error, not a reason to look at the other one.
+// requestTime reads the time of a request from x-amz-date, or else from Date. A header that is present but malformed is
+// an error; there is no fallback to the other header.
 func requestTime(r *Request) (t time.Time, sent string, ok bool) {
 	sent, found := r.header("x-amz-date")
 	if !found {
@@ -116,7 +116,8 @@ func parseDate(s string) (time.Time, bool) {
 		return parseBasic(s)
 	}
 	for _, layout := range &dateLayouts {
-		// The zone of RFC 1123 is always GMT on the wire; anything else would be read as UTC and be skewed.
+		// The time zone of an RFC 1123 date is always GMT in HTTP. Any other zone would be parsed as UTC and give a
+		// wrong time.
 		if t, err := time.Parse(layout, s); err == nil {
 			return t.UTC(), t.Unix() >= 0
 		}
@@ -124,7 +125,7 @@ func parseDate(s string) (time.Time, bool) {
 	return time.Time{}, false
 }
 
-// parseBasic is time.Parse(timeFormat, s), for a tenth of what that costs every request.
+// parseBasic is equivalent to time.Parse(timeFormat, s) at a tenth of the cost, which every request pays.
 func parseBasic(s string) (time.Time, bool) {
 	ok := s[8] == 'T' && s[15] == 'Z'
 	two := func(i int) int {
@@ -138,7 +139,7 @@ func parseBasic(s string) (time.Time, bool) {
 		return time.Time{}, false
 	}
 	t := time.Date(year, time.Month(month), day, hour, minute, second, 0, time.UTC)
-	// A day that the month does not have would be one of the next.
+	// A day that the month does not have would roll over into the next month.
 	return t, t.Month() == time.Month(month) && t.Day() == day
 }
 

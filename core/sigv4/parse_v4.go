@@ -12,7 +12,7 @@ const (
 		"X-Amz-Date, X-Amz-SignedHeaders, and X-Amz-Expires parameters."
 )
 
-// parseHeaderV4 reads "Credential=…, SignedHeaders=…, Signature=…" behind the algorithm.
+// parseHeaderV4 parses "Credential=…, SignedHeaders=…, Signature=…", which follows the algorithm.
 func (v *Verifier) parseHeaderV4(r *Request, a *Auth, rest string) *Error {
 	a.Scheme = V4Header
 	var credential string
@@ -87,7 +87,7 @@ func (v *Verifier) parseHeaderV4(r *Request, a *Auth, rest string) *Error {
 	}
 	a.payloadHash, a.bodyHash = hash, hash
 	if v.cfg.Protocol == Query && r.BodySHA256 != "" {
-		// The body is here already: a hash that the client only claims must be that of the body.
+		// The body has already been read, so a hash that the client claims must match the body.
 		if found && hash != UnsignedPayload && hash != r.BodySHA256 {
 			return refuse(SignatureDoesNotMatch, "The provided 'x-amz-content-sha256' header does not match what was computed.")
 		}
@@ -230,7 +230,7 @@ func isDate(s string) bool {
 	return true
 }
 
-// checkPayloadHash refuses what S3 does not know as x-amz-content-sha256.
+// checkPayloadHash refuses values of x-amz-content-sha256 that S3 does not accept.
 func checkPayloadHash(s string) *Error {
 	switch s {
 	case UnsignedPayload, StreamingUnsignedTrailer, StreamingSigned, StreamingSignedTrailer:

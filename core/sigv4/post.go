@@ -7,12 +7,12 @@ import (
 	"time"
 )
 
-// PostForm gives the fields of a browser-based upload that came before the file. Names are lower case.
+// PostForm provides the fields of a browser-based upload that precede the file. Names are lower case.
 type PostForm func(name string) string
 
-// ParsePost finds the signature of a form upload: the x-amz-* fields of Version 4, or AWSAccessKeyId and
-// signature of Version 2. A form without a policy is Anonymous. That the policy document allows the form is
-// for the caller to check, after Verify: the signature covers the policy, and the policy covers the form.
+// ParsePost finds the signature of a form upload: the x-amz-* fields of Version 4, or AWSAccessKeyId and signature of
+// Version 2. A form without a policy is Anonymous. After Verify, the caller must check that the policy document allows
+// the form: the signature covers the policy, and the policy covers the form.
 func (v *Verifier) ParsePost(form PostForm, now time.Time) (Auth, error) {
 	a := Auth{policy: form("policy"), bodyHash: UnsignedPayload, SecurityToken: form("x-amz-security-token")}
 	signedV4 := form("x-amz-signature") != "" || form("x-amz-credential") != "" || form("x-amz-algorithm") != ""
@@ -70,7 +70,8 @@ func (v *Verifier) parsePostV4(a *Auth, form PostForm, now time.Time) *Error {
 		return refuse(InvalidArgument, "Invalid credential date %q. This date is not the same as X-Amz-Date: %q.",
 			clip(a.date), t.Format(dateFormat))
 	}
-	// A form may be prepared days ahead; the policy says how long it is good. But not from the future.
+	// A form may be prepared days ahead, and its policy says how long it is valid. But its date must not be in the
+	// future.
 	if t.Sub(now) > MaxSkew {
 		return refuse(AccessDenied, "Request is not valid yet").with("ServerTime", now.UTC().Format(time.RFC3339))
 	}

@@ -8,11 +8,12 @@ type Param struct {
 	Bare        bool // sent without an equals sign, as sub-resources often are
 }
 
-// ParseQuery splits and decodes a raw query into dst's memory, in the order of what was sent and with its repetitions.
-// A plus is a space and a broken escape stays as it was sent. It stops and reports false at more than most parameters.
+// ParseQuery splits and decodes a raw query into dst's memory, keeping the order and the repetitions of the parameters.
+// A plus becomes a space, and a malformed escape stays as it was sent. If the number of parameters exceeds the argument
+// most, ParseQuery stops and returns false.
 //
-// It is the only reader of a query: signatures are computed over its result, and whoever acts on the request takes names and
-// values from the same one.
+// ParseQuery is the only parser of queries. Signatures are computed over its result, and the code that performs the
+// request takes names and values from the same result.
 func ParseQuery(dst []Param, raw string, most int) ([]Param, bool) {
 	dst = dst[:0]
 	if raw != "" && cap(dst) == 0 {

@@ -64,7 +64,7 @@ func (v *Verifier) parseQueryV2(r *Request, a *Auth) *Error {
 
 // form is the parameters in the body.
 func (r *Request) form() []Param {
-	list, _ := ParseQuery(nil, r.Form, math.MaxInt) // the body is bounded by who has read it
+	list, _ := ParseQuery(nil, r.Form, math.MaxInt) // the code that read the body has limited its size
 	return list
 }
 

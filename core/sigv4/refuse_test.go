@@ -45,7 +45,7 @@ func query(kv ...string) string {
 	return strings.Join(parts, "&")
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidSignaturesAreRefused(t *testing.T) {
 	hash, date := "X-Amz-Content-Sha256: "+sigv4.EmptySHA256, "X-Amz-Date: 20260301T120000Z"
 	auth := func(credential, signed, signature string) string {
 		return "AWS4-HMAC-SHA256 Credential=" + credential + ", SignedHeaders=" + signed + ", Signature=" + signature
@@ -190,7 +190,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestDetails(t *testing.T) {
+func TestErrorsCarryDetails(t *testing.T) {
 	hash, date := "X-Amz-Content-Sha256: "+sigv4.EmptySHA256, "X-Amz-Date: 20260301T120000Z"
 	good := "AWS4-HMAC-SHA256 Credential=" + v4Scope + ", SignedHeaders=" + v4Signed + ", Signature=" + zeroSig
 	for _, tc := range []struct {
@@ -216,14 +216,14 @@ func TestDetails(t *testing.T) {
 	}
 }
 
-func TestAnonymous(t *testing.T) {
+func TestUnsignedRequestsAreAnonymous(t *testing.T) {
 	v := mustVerifier(t, sigv4.Config{})
 	for name, r := range map[string]sigv4.Request{
 		"plain": v4Request(t, ""), "empty header": v4Request(t, " ", "Authorization:"), "other query": {Query: params("prefix=X-Amz-Signature&Expires=1")},
 	} {
 		a, err := v.Parse(&r)
 		if err != nil && name != "empty header" || err == nil && a.Signed() {
-			t.Errorf("%s: %+v, %v", name, a, err)
+			t.Errorf("Parse, case %s = %+v, %v, want an unsigned request", name, a, err)
 		}
 		if _, err := v.Verify(&r, &sigv4.Auth{}, "secret"); reason(err) != sigv4.AccessDenied {
 			t.Errorf("%s: verified as nobody: %v", name, err)
@@ -234,16 +234,16 @@ func TestAnonymous(t *testing.T) {
 	}
 }
 
-func TestEmptySecret(t *testing.T) {
+func TestEmptySecretIsRefused(t *testing.T) {
 	for _, r := range []sigv4.Request{sign(t, put(t), "secret"), v4Request(t, "AWS AKID:x", "Date: Sun, 01 Mar 2026 12:00:00 GMT")} {
 		if _, err := verify(mustVerifier(t, sigv4.Config{}), &r, ""); reason(err) != sigv4.InvalidAccessKeyID {
-			t.Errorf("%v", err)
+			t.Errorf("verifying with an empty secret: %v, want InvalidAccessKeyID", err)
 		}
 	}
 }
 
-// What signs the very same request in a form that differs from the canonical one is accepted.
-func TestVariants(t *testing.T) {
+// A valid signature is accepted even if the request is not written in canonical form.
+func TestNonCanonicalFormsAreAccepted(t *testing.T) {
 	const secret = "secret"
 	key := sigv4.DeriveKey(secret, "20260301", "us-east-1", "s3")
 	signature := func(canonical string) string {
@@ -270,7 +270,7 @@ func TestVariants(t *testing.T) {
 	}
 }
 
-// A presigned URL may name a hash: when it is signed the body must have it, when it is not it is ignored.
+// A presigned URL may specify a payload hash. If the hash is signed, the body must match it. Otherwise it is ignored.
 func TestPresignedHash(t *testing.T) {
 	const secret = "secret"
 	hash := strings.Repeat("ab", 32)
@@ -301,7 +301,7 @@ func TestHMAC(t *testing.T) {
 	}
 }
 
-// The cache is bounded and never answers with a key of another secret.
+// The cache is bounded and never returns a signing key that was derived from another secret.
 func TestKeyCache(t *testing.T) {
 	v := mustVerifier(t, sigv4.Config{CacheSize: 4})
 	var wg sync.WaitGroup
@@ -311,7 +311,7 @@ func TestKeyCache(t *testing.T) {
 				secret := fmt.Sprint("secret", (i+w)%7)
 				r := sign(t, put(t), secret)
 				if _, err := verify(v, &r, secret); err != nil {
-					t.Errorf("%s: %v", secret, err)
+					t.Errorf("verifying with the secret %s: %v, want success", secret, err)
 				}
 				if _, err := verify(v, &r, "other"+secret); reason(err) != sigv4.SignatureDoesNotMatch {
 					t.Errorf("other %s: %v", secret, err)
@@ -330,7 +330,8 @@ func TestConfig(t *testing.T) {
 	}
 }
 
-// botocore signs the bucket with a slash by Version 2 even when it sends none; an object's path gets no such leave.
+// With Signature Version 2, botocore signs a bucket's path with a trailing slash even if it sends none. That is
+// accepted for buckets, but not for objects.
 func TestBucketSlashV2(t *testing.T) {
 	const secret, date = "secret", "Sun, 01 Mar 2026 12:00:00 GMT"
 	for _, tc := range []struct {

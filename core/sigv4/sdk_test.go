@@ -19,7 +19,7 @@ import (
 
 var sdkTime = time.Date(2026, 3, 1, 12, 0, 0, 0, time.UTC)
 
-// fromHTTP is what a server sees of a request that net/http would send.
+// fromHTTP returns the request that a server would see if net/http sent req.
 func fromHTTP(req *http.Request) sigv4.Request {
 	r := sigv4.Request{Method: req.Method, RawPath: req.URL.EscapedPath(), Query: params(req.URL.RawQuery), Host: req.Host, Now: sdkTime}
 	if r.Host == "" {
@@ -36,7 +36,7 @@ func fromHTTP(req *http.Request) sigv4.Request {
 	return r
 }
 
-// oddText draws strings full of what goes wrong in canonical forms.
+// oddText returns a random string of characters that often cause mistakes in canonical forms.
 func oddText(rng *rand.Rand, n int) string {
 	pieces := []string{"a", "Z", "0", " ", "  ", "+", "%", "%2F", "%zz", "/", "//", ".", "..", "~", "-", "_", "!", "*", "'", "(", ")", "&", "=", "?", "#",
 		";", ":", "@", "$", ",", "[", "]", "é", "€", "日本", "\\", "\"", "<", ">", "|", "^", "`", "{", "}", "\u00a0"}
@@ -47,7 +47,8 @@ func oddText(rng *rand.Rand, n int) string {
 	return b.String()
 }
 
-// Requests that the AWS SDK signed, with random keys, parameters and headers, verify; changed ones do not.
+// Requests with random keys, parameters and headers verify if the AWS SDK signed them, and fail if they are then
+// modified.
 func TestGoSDK(t *testing.T) {
 	ctx := context.Background()
 	creds := aws.Credentials{AccessKeyID: "AKIDEXAMPLE", SecretAccessKey: "secret/+key"}
@@ -66,7 +67,8 @@ func TestGoSDK(t *testing.T) {
 		req.URL.Path, req.URL.RawPath = key, escapeLikeSDK(key)
 		q := url.Values{}
 		for range rng.IntN(5) {
-			// Plain and different names: the SDK sorts before it encodes, S3 says after.
+			// The names are distinct and need no escaping, because the SDK sorts them before encoding and S3 specifies
+			// sorting after encoding.
 			q.Set([]string{"prefix", "delimiter", "Marker", "x-id", "list-type"}[rng.IntN(5)], oddText(rng, 6))
 		}
 		if rng.IntN(3) == 0 {
@@ -89,7 +91,7 @@ func TestGoSDK(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, req.URL.RawQuery, _ = strings.Cut(signed, "?")
-			for name := range req.Header { // what the signer moved into the query is not sent
+			for name := range req.Header { // headers that the signer moved into the query are not sent
 				if _, stays := headers[name]; !stays {
 					req.Header.Del(name)
 				}

@@ -10,8 +10,9 @@
 //
 // # Guarantees
 //
-//   - The request is judged as it was sent: the raw path, never a cleaned or decoded form of it, and every parameter of the
-//     query in its order. [ParseQuery] decodes them once, for the signature and for whoever acts on the request.
+//   - The request is verified as it was sent: the raw path, never a cleaned or decoded form of it, and every parameter
+//     of the query in its order. [ParseQuery] decodes the parameters once, both for the signature and for the code that
+//     performs the request.
 //   - For S3 every x-amz-* header that was sent must be signed, so that nobody between the client and the
 //     server can add one. The headers named in [Request.Headers] are exactly those that were checked: a front
 //     end must take header values from nowhere else.
@@ -21,9 +22,8 @@
 //
 // # What it does not do
 //
-// It opens no socket, reads no body and knows no user. That the body has the hash which was signed
-// ([Verified.PayloadHash]) is checked by whoever reads it, and a session token ([Auth.SecurityToken]) by
-// whoever issued it.
+// The package opens no socket, reads no body and knows no user. The reader of the body must check it against the signed
+// hash ([Verified.PayloadHash]), and the issuer of a session token ([Auth.SecurityToken]) must check the token.
 package sigv4
 
 import (
@@ -67,7 +67,7 @@ type Field struct{ Name, Value string }
 type Request struct {
 	Method  string
 	RawPath string  // as sent: undecoded, uncleaned, without the query
-	Query   []Param // by ParseQuery: the very list that the request is carried out by
+	Query   []Param // from ParseQuery; the same list that is used to perform the request
 	Host    string  // the Host header as sent, with its port
 	Headers []Field
 	Now     time.Time
@@ -132,19 +132,20 @@ func (s Scheme) String() string {
 // Config sets the rules of a Verifier.
 type Config struct {
 	Protocol Protocol
-	// Region is this server's. With StrictRegion other regions in a scope are refused, else any is taken.
+	// Region is this server's region. With StrictRegion, other regions in a credential scope are refused. Otherwise any
+	// region is accepted.
 	Region       string
 	StrictRegion bool
 	// DisableV2 refuses Version 2 signatures, which cover neither all headers nor the body.
 	DisableV2 bool
-	// DenyOddExpires refuses an X-Amz-Expires that is no number from a second to a week as access that is denied, not as a
-	// parameter that is wrong.
+	// DenyOddExpires reports an X-Amz-Expires that is not a number between one second and one week as denied access,
+	// instead of as an invalid parameter.
 	DenyOddExpires bool
 	// CacheSize bounds the signing keys that are kept; 0 means 32,768, of which half may be in use.
 	CacheSize int
 }
 
-// Validate reports what is wrong with c.
+// Validate returns an error if c is invalid.
 func (c Config) Validate() error {
 	switch {
 	case c.Protocol > Query:
@@ -157,7 +158,7 @@ func (c Config) Validate() error {
 	return nil
 }
 
-// Verifier checks signatures. Make it with New.
+// Verifier checks signatures. Create it with New.
 type Verifier struct {
 	cfg     Config
 	keys    *keyCache
@@ -189,7 +190,7 @@ type Auth struct {
 	date          string    // of the V4 scope: 20130524
 	timestamp     string    // 20130524T000000Z
 	time          time.Time // the same, or V2's Date
-	expires       time.Time // when a presigned request ends
+	expires       time.Time // when a presigned request expires
 	signedHeaders string    // host;x-amz-date
 	signature     string    // as sent
 	payloadHash   string    // what the canonical request contains
@@ -201,7 +202,7 @@ type Auth struct {
 // Signed reports whether the request carries a signature at all.
 func (a *Auth) Signed() bool { return a.Scheme != Anonymous }
 
-// Verified is a signature that was found good.
+// Verified is a valid signature.
 type Verified struct {
 	AccessKeyID string
 	Scheme      Scheme
@@ -212,7 +213,7 @@ type Verified struct {
 	Date        string    // of the scope: 20130524
 	Timestamp   string    // of the request: 20130524T000000Z; part of every chunk's string to sign
 	Time        time.Time // when it was signed; zero for V2Presigned
-	Expires     time.Time // when a presigned URL ends, else zero
+	Expires     time.Time // when a presigned URL expires, else zero
 	// SignedHeaders is the list as sent: host;x-amz-date. Empty for V2.
 	SignedHeaders string
 	// SigningKey and SeedSignature start the chain of signatures of a streamed body.
@@ -231,7 +232,7 @@ func (v *Verified) Scope() string {
 // Signed reports whether the named header (lower case) was covered by a V4 signature.
 func (v *Verified) Signed(lower string) bool { return inList(v.SignedHeaders, lower) }
 
-// inList looks for a name in a;b;c.
+// inList reports whether a name is in a list of the form a;b;c.
 func inList(list, name string) bool {
 	for len(list) > 0 {
 		var item string

@@ -62,7 +62,7 @@ func (v *Verifier) parsePresignedV2(r *Request, a *Auth) *Error {
 	return v.bodyOfV2(r, a)
 }
 
-// bodyOfV2 decides how the body is read: V2 does not sign it, but clients may frame it all the same.
+// bodyOfV2 decides how the body is read. V2 does not sign the body, but clients may still use chunked framing.
 func (v *Verifier) bodyOfV2(r *Request, a *Auth) *Error {
 	a.bodyHash = UnsignedPayload
 	hash, ok := r.header("x-amz-content-sha256")
@@ -157,7 +157,8 @@ func standardHeaderV2(r *Request, lower string) string {
 	return strings.Trim(value, " \t")
 }
 
-// withPromoted is r with the parameters of a presigned URL that stand for headers among its headers: botocore moves them there.
+// withPromoted returns r with additional headers: the parameters of a presigned URL that stand for headers. botocore
+// moves those headers into the query.
 func (r *Request) withPromoted() *Request {
 	all := *r
 	all.Headers = slices.Clip(r.Headers)
@@ -169,8 +170,9 @@ func (r *Request) withPromoted() *Request {
 	return &all
 }
 
-// Join adds a field to headers. One of the same name gets its value as well, behind a comma, which is how signatures see a
-// repeated header; unless it is among the first fixed ones, which are complete: then f is left out.
+// Join adds the field f to headers. If a field of the same name exists, f's value is appended to it after a comma,
+// which is how signatures represent a repeated header. The exception is a field whose index is below fixed: such a
+// field is complete, and f is dropped.
 func Join(headers []Field, fixed int, f Field) []Field {
 	for i := range headers {
 		if len(headers[i].Name) != len(f.Name) || !strings.EqualFold(headers[i].Name, f.Name) {
@@ -184,10 +186,10 @@ func Join(headers []Field, fixed int, f Field) []Field {
 	return append(headers, f)
 }
 
-// ambiguousV2 reports whether the string to sign of r would be that of another request, too: Version 2 writes decoded names
-// and values without marking where they end.
+// ambiguousV2 reports whether another request could have the same string to sign as r. That is possible because Version
+// 2 writes decoded names and values without marking where they end.
 func ambiguousV2(r *Request, sent int) bool {
-	for _, h := range r.Headers[sent:] { // from the query; others have no such bytes
+	for _, h := range r.Headers[sent:] { // only headers from the query can contain such bytes
 		if strings.ContainsAny(h.Value, "\r\n") || strings.ContainsAny(h.Name, ":\r\n") {
 			return true
 		}
@@ -280,8 +282,8 @@ func bucketOnly(r *Request) bool {
 	return r.HostBucket == "" && len(r.RawPath) > 1 && strings.LastIndexByte(r.RawPath, '/') == 0
 }
 
-// SignedByV2 reports whether Version 2 signs that parameter of a query: the list that S3 and botocore share. All others may be
-// added, changed and left out by whoever holds a signed address.
+// SignedByV2 reports whether Version 2 signs a query parameter, according to the list that S3 and botocore share.
+// Anybody who has a signed URL can add, change or remove all other parameters.
 func SignedByV2(name string) bool {
 	switch name {
 	case "accelerate", "acl", "analytics", "cors", "defaultObjectAcl", "delete", "inventory", "lifecycle", "location",

@@ -9,7 +9,7 @@ import (
 
 // Verify checks the signature that Parse found in r against secret. Errors are *Error.
 func (v *Verifier) Verify(r *Request, a *Auth, secret string) (Verified, error) {
-	if secret == "" { // a look-up that found nothing must not become a key that everybody knows
+	if secret == "" { // a failed look-up must not turn into an empty secret that everybody knows
 		return Verified{}, UnknownKey(strings.Clone(a.AccessKeyID))
 	}
 	switch a.Scheme {
@@ -123,8 +123,8 @@ func (s *scratch) appendToSign(b []byte, a *Auth) []byte {
 	return hex.AppendEncode(b, sum[:])
 }
 
-// unsigned refuses a request whose Host or, for S3, any x-amz-* header is not signed: somebody on the way
-// could have added it. It reads s.used, which appendCanonical filled.
+// unsigned refuses a request whose Host or, for S3, any x-amz-* header is not signed, because an intermediary could
+// have added the header. It reads s.used, which appendCanonical filled.
 func (s *scratch) unsigned(p Protocol, r *Request, a *Auth) *Error {
 	var missing []string
 	if !inList(a.signedHeaders, "host") {
@@ -146,15 +146,15 @@ func (s *scratch) unsigned(p Protocol, r *Request, a *Auth) *Error {
 		with("HeadersNotSigned", strings.Join(missing, ", "))
 }
 
-// harmless reports whether an unsigned x-amz-* header is let through: those that say nothing to the
-// server, which proxies and browsers add, and on a presigned URL the hash of the body, which can
-// only make the check of the body stricter.
+// harmless reports whether an unsigned x-amz-* header is accepted. These are headers that proxies and browsers add and
+// the server ignores, and, on a presigned URL, the hash of the body, which can only make the check of the body
+// stricter.
 func harmless(name string, scheme Scheme) bool {
 	return equalLower(name, "x-amz-cf-id") || equalLower(name, "x-amz-user-agent") ||
 		scheme == V4Presigned && (equalLower(name, "x-amz-content-sha256") || equalLower(name, "x-amz-date"))
 }
 
-// ownHash copies a payload hash out of the request, without allocating for the usual words.
+// ownHash copies a payload hash out of the request, without allocating for the well-known constants.
 func ownHash(s string) string {
 	switch s {
 	case UnsignedPayload:

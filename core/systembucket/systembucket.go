@@ -48,7 +48,7 @@ type Config struct {
 	Buckets Buckets
 	Objects Objects
 	Uploads Uploads
-	Alone   bool // the server is in no cluster
+	Alone   bool // the server is not part of a cluster
 }
 
 // Bucket is the bucket of the system.
@@ -75,7 +75,7 @@ func system() iam.Principal {
 // Open opens the bucket, which it creates on the first start.
 func Open(ctx context.Context, c Config) (*Bucket, error) {
 	_, err := c.Buckets.CreateBucket(ctx, system(), object.CreateBucketInput{Name: systemBucket})
-	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone { // a cluster has it from its first node
+	if err != nil && errs.ReasonOf(err) != object.BucketOwned && c.Alone { // in a cluster, the first node has created the bucket
 		return nil, fmt.Errorf("bucket of machine images: %w", err)
 	}
 	s := &Bucket{objects: c.Objects, uploads: c.Uploads}
@@ -134,7 +134,8 @@ func (s *Bucket) Upload(
 	}
 	defer func() {
 		if err != nil {
-			// Abort the upload even if ctx is done. If that fails, the next start does it in the system's bucket.
+			// Abort the upload even if ctx is done. If that fails for the system bucket, the next start aborts the
+			// upload.
 			err = errors.Join(err, s.uploads.AbortUpload(context.WithoutCancel(ctx), who, bucket, key, up.UploadID))
 		}
 	}()

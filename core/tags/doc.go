@@ -2,7 +2,8 @@
 //
 // # Guarantees
 //
-//   - The commit that makes a resource also writes its tags ([Put]), and the commit that removes it removes them ([Delete]).
+//   - The commit that creates a resource also writes its tags ([Put]), and the commit that removes the resource removes
+//     its tags ([Delete]).
 //   - [Service.Create] and [Service.Remove] change all given resources in one commit, or none. They fail if one does
 //     not exist.
 //   - A resource has at most [MaxTags] tags. Keys and values have at most the lengths that AWS allows. Keys that begin

@@ -19,7 +19,7 @@ func row(account, id string) []byte {
 	return append(append([]byte(rowPrefix), account...), id...) // all account ids have the same length
 }
 
-// Put adds the tags of a new resource to the batch that makes it.
+// Put adds the tags of a new resource to the batch that creates it.
 func Put(b *kv.Batch, account, id string, s Set) {
 	if len(s) > 0 {
 		b.Put(row(account, id), encode(s))

@@ -108,7 +108,7 @@ func (s *Service) plan(v kv.View, b *kv.Batch, account string, ids []string, f f
 	return nil
 }
 
-// Check refuses the id of a resource that is not there, as a change of its tags would.
+// Check returns an error if a resource does not exist, as a change of its tags would.
 func (s *Service) Check(ctx context.Context, account, id string) (err error) {
 	v, err := s.View(ctx)
 	if err != nil {

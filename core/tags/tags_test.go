@@ -16,7 +16,7 @@ import (
 
 const account = "123456789012"
 
-// things is an owner of ids that begin with t-.
+// things owns the resources whose IDs begin with t-.
 type things struct{}
 
 func (things) TagRow(v kv.View, account, id string) ([]byte, bool, error) {

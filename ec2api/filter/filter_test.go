@@ -74,7 +74,7 @@ func TestSelect(t *testing.T) {
 	} {
 		got, err := set.Select(things, filters(tc.filters...))
 		if err != nil {
-			t.Errorf("%v: %v", tc.filters, err)
+			t.Errorf("Select(%v): %v, want success", tc.filters, err)
 			continue
 		}
 		var ids []string
@@ -96,7 +96,7 @@ func TestCheckNames(t *testing.T) {
 	names := []string{"id", "tag"}
 	for _, ok := range []string{"id=x", "tag:a=x", "tag-key=a"} {
 		if err := filter.CheckNames(filters(ok), names); err != nil {
-			t.Errorf("%s: %v", ok, err)
+			t.Errorf("CheckNames(%s): %v, want success", ok, err)
 		}
 	}
 	for _, bad := range []string{"ID=x", "tag=x", "tag:=x", "=x", "state=x"} {
@@ -122,11 +122,11 @@ func BenchmarkSelect(b *testing.B) {
 	}
 }
 
-// TestStars checks that no pattern makes matching slow.
-func TestStars(t *testing.T) {
+// TestManyWildcardsMatchQuickly checks that no pattern makes matching slow.
+func TestManyWildcardsMatchQuickly(t *testing.T) {
 	f := filters("id=" + strings.Repeat("*a", 100) + "b")
 	long := []thing{{id: strings.Repeat("a", 20000)}}
 	if got, err := set.Select(long, f); err != nil || len(got) != 0 {
-		t.Errorf("%v %v", len(got), err)
+		t.Errorf("Select matched %v items (error %v), want none", len(got), err)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// TestWire compares the elements of results with those of AWS.
-func TestWire(t *testing.T) {
+// TestResultsMatchAWSWireFormat compares the elements of results with those of AWS.
+func TestResultsMatchAWSWireFormat(t *testing.T) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 6e6, time.UTC)
 	for name, tc := range map[string]struct {
 		v    interface{ EncodeXML(*queryxml.Writer) }

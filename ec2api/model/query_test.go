@@ -72,12 +72,12 @@ func TestDecodeForms(t *testing.T) {
 	}
 }
 
-// TestEmptyIsNotGiven checks that a parameter with an empty value is treated like a missing one. Packer's amazon-ebs
+// TestEmptyParameterIsTreatedAsMissing checks that a parameter with an empty value is treated like a missing one. Packer's amazon-ebs
 // depends on this: it sends SubnetId= and IamInstanceProfile.Name= if its template has no values for them
 // (hashicorp/packer-plugin-amazon, step_run_source_instance.go). The values of tags, filters and attributes can be empty,
 // and that of NoDevice must be: "To omit the device from the block device mapping, specify an empty string" (AWS's
 // reference of BlockDeviceMapping).
-func TestEmptyIsNotGiven(t *testing.T) {
+func TestEmptyParameterIsTreatedAsMissing(t *testing.T) {
 	in, err := decode[model.RunInstancesRequest]("", "MinCount=1&MaxCount=1&SubnetId=&IamInstanceProfile.Name=&EbsOptimized=&Placement.PartitionNumber=&KeyName=&InstanceInitiatedShutdownBehavior="+
 		"&CreditSpecification.CpuCredits=&BlockDeviceMapping.1.DeviceName=/dev/sdb&BlockDeviceMapping.1.NoDevice=&BlockDeviceMapping.1.Ebs.SnapshotId="+
 		"&TagSpecification.1.ResourceType=instance&TagSpecification.1.Tag.1.Key=a&TagSpecification.1.Tag.1.Value=")
@@ -99,9 +99,9 @@ func TestEmptyIsNotGiven(t *testing.T) {
 	}
 }
 
-// TestUnsupported checks parameters that no handler uses. Values that change nothing are accepted. For all others, the
+// TestUnsupportedParametersAreRefused checks parameters that no handler uses. Values that change nothing are accepted. For all others, the
 // error contains the name of the parameter.
-func TestUnsupported(t *testing.T) {
+func TestUnsupportedParametersAreRefused(t *testing.T) {
 	for form, want := range map[string]string{
 		"CpuOptions.NestedVirtualization=disabled": "<nil>", "CpuOptions.NestedVirtualization=enabled": "UnsupportedOperation",
 		"NetworkPerformanceOptions.BandwidthWeighting=default": "<nil>", "NetworkPerformanceOptions.BandwidthWeighting=vpc-1": "UnsupportedOperation",
@@ -113,7 +113,7 @@ func TestUnsupported(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidParametersAreRefused(t *testing.T) {
 	long := strings.Repeat("A.", query.MaxDepth) + "A"
 	var many strings.Builder
 	for i := range query.MaxParams + 1 {
@@ -153,7 +153,7 @@ func TestRefusals(t *testing.T) {
 		{"MaxResults=1001", "Expecting a value less than 1000."},
 	} {
 		if _, err := decode[model.DescribeVpcsRequest]("", tc.form); code(err) != "InvalidParameterValue" || !strings.Contains(err.Error(), tc.message) {
-			t.Errorf("%s: %v", tc.form, err)
+			t.Errorf("decoding %s: %v, want InvalidParameterValue with %q", tc.form, err, tc.message)
 		}
 	}
 	if _, err := decode[model.ImportKeyPairRequest]("", "KeyName=k&PublicKeyMaterial=*"); code(err) != "InvalidParameterValue" {
@@ -192,7 +192,7 @@ func FuzzDecode(f *testing.F) {
 		} {
 			var e *queryerr.Error
 			if err != nil && (!errors.As(err, &e) || e.Status != 400) {
-				t.Fatalf("%v", err)
+				t.Fatalf("decoding failed with %v, want a protocol error with status 400 or success", err)
 			}
 		}
 	})

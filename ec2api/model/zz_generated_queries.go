@@ -2,7 +2,7 @@
 
 package model
 
-// queryText is what the model says of a question that has no types of its own.
+// queryText returns the description of a read-only action that has no Go types.
 func queryText(action string) string {
 	switch action {
 	case "DescribeAccountVpcEncryptionControl":

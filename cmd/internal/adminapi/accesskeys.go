@@ -18,7 +18,7 @@ import (
 
 // iam serves IAM's protocol. The account "-" means the first one.
 func (h *handler) iam(w http.ResponseWriter, r *http.Request) {
-	// a form has up to three bytes for one of a document
+	// form encoding takes up to three bytes for each byte of a document
 	form, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4*maxBody))
 	if err != nil {
 		writeJSON(w, http.StatusBadRequest, failure{err.Error()})
@@ -97,7 +97,7 @@ func (c *Client) iam(ctx context.Context, account, action string, form url.Value
 // iamMessage returns the message of an error of IAM, or "".
 func iamMessage(response []byte) string {
 	var e struct{ Error struct{ Message string } }
-	_ = xml.Unmarshal(response, &e) // what is no XML has no message
+	_ = xml.Unmarshal(response, &e) // a body that is not XML has no message
 	return e.Error.Message
 }
 

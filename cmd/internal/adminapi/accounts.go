@@ -72,7 +72,7 @@ func accountRoot(u iam.User) Root {
 	}
 }
 
-// accountID returns the id of an existing account. "" means the root's.
+// accountID returns the id of an existing account. An empty id means the account of the server's root.
 func (h *handler) accountID(ctx context.Context, id string) (string, error) {
 	if id == "" {
 		_, cred := h.IAM.Root()
@@ -126,7 +126,7 @@ func (c *Client) DeleteRoot(ctx context.Context, account, name string) error {
 	return c.call(ctx, http.MethodDelete, "accounts/"+root.AccountID+"/root", nil, nil)
 }
 
-// SetAccountClosed closes an account or opens it again.
+// SetAccountClosed closes or reopens an account.
 func (c *Client) SetAccountClosed(ctx context.Context, id string, closed bool) (a Account, err error) {
 	return a, c.call(ctx, http.MethodPut, "accounts/"+url.PathEscape(id)+"/closed", closed, &a)
 }
@@ -148,7 +148,7 @@ func (h *handler) setAccountMirror(r *http.Request) (any, error) {
 	return a, h.Compute.ChangeSettings(r.Context(), a.ID, func(all *records.Settings) { all.Mirror = a.Mirror })
 }
 
-// SetAccountMirror says whether the new volumes of an account are mirrored.
+// SetAccountMirror sets whether the new volumes of an account are mirrored.
 func (c *Client) SetAccountMirror(ctx context.Context, id string, on bool) (a AccountMirror, err error) {
 	return a, c.call(ctx, http.MethodPut, "accounts/"+url.PathEscape(id)+"/mirror", on, &a)
 }

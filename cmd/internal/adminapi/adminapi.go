@@ -75,7 +75,7 @@ type Services struct {
 	Devices  *datadir.Devices
 	Repairer *repair.Repairer
 
-	// CatchUp returns once this node knows every change that was made through other nodes.
+	// CatchUp returns once this node has applied every change that was made through other nodes.
 	CatchUp func(context.Context) error
 	// PerformIAM performs a request of IAM's protocol for a principal that needs no signature.
 	PerformIAM func(who iam.Principal, form []byte) (status int, response []byte)

@@ -53,9 +53,9 @@ func serve(t *testing.T, c adminapi.Config, services adminapi.Services) (*admina
 	return client, url
 }
 
-// Over TCP nothing can be steered, and only who names the server by a name or an address of it is told anything: the
-// example of a web page that lets its own name lead to 127.0.0.1 (DNS rebinding), and the ways in which probes and
-// Prometheus ask.
+// The TCP listener accepts no commands, and responds only if the Host header is a name or address of the server. The
+// cases cover DNS rebinding, where a web page points its own name at 127.0.0.1, and the requests of probes and
+// Prometheus.
 func TestStatusOverTCP(t *testing.T) {
 	c := settings()
 	c.Hosts = []string{"metrics.example.org"}
@@ -99,7 +99,7 @@ func TestStatusOverTCP(t *testing.T) {
 	}
 }
 
-func TestProfilesOnlyWhenAsked(t *testing.T) {
+func TestProfilesAreServedOnlyWhenEnabled(t *testing.T) {
 	c := settings()
 	c.Pprof = true
 	_, base := serve(t, c, adminapi.Services{})
@@ -108,7 +108,7 @@ func TestProfilesOnlyWhenAsked(t *testing.T) {
 	}
 }
 
-func TestReadyzTellsTheReasons(t *testing.T) {
+func TestReadyzReportsReasons(t *testing.T) {
 	c := settings()
 	c.NotReady = func() []string { return []string{"no quorum"} }
 	_, base := serve(t, c, adminapi.Services{})
@@ -122,12 +122,12 @@ func TestReadyzTellsTheReasons(t *testing.T) {
 	}
 	if status != http.StatusServiceUnavailable || response.Ready || len(response.Reasons) != 1 ||
 		response.Reasons[0] != "no quorum" {
-		t.Errorf("%d %s", status, body)
+		t.Errorf("/readyz responded %d %s, want 503 with the one reason \"no quorum\"", status, body)
 	}
 }
 
-// What is limited is told beside readiness, not against it.
-func TestReadyzTellsTheLimits(t *testing.T) {
+// Limitations are reported in the response, but do not make the server unready.
+func TestReadyzReportsLimitations(t *testing.T) {
 	c := settings()
 	c.Limits = func() []string { return []string{"instances: no libvirt"} }
 	_, base := serve(t, c, adminapi.Services{})

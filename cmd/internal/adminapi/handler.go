@@ -102,7 +102,7 @@ func statusOf(err error) int {
 }
 
 // message returns the text of an error for the operator. It includes the causes, since the operator has access to the
-// machine anyway.
+// host anyway.
 func message(err error) string {
 	var e *errs.E
 	switch {

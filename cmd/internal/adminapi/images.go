@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// NewImage describes a machine image to make.
+// NewImage describes a machine image to create.
 type NewImage struct {
 	Name         string `json:"name"`
 	Description  string `json:"description,omitempty"`
@@ -140,7 +140,7 @@ type ImagePart struct {
 	Body io.Reader
 }
 
-// AddImage makes a machine image from the given parts.
+// AddImage creates a machine image from the given parts.
 func (c *Client) AddImage(ctx context.Context, n NewImage, parts ...ImagePart) (img Image, err error) {
 	pr, pw := io.Pipe()
 	form := multipart.NewWriter(pw)

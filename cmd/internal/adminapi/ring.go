@@ -23,7 +23,7 @@ type Ring struct {
 	// partitions whose replicas are not spread as widely as possible, in percent
 	Dispersion      float64  `json:"dispersion"`
 	Overload        float64  `json:"overload"`      // how much more than its weight a device may get
-	PendingMoves    int      `json:"pendingMoves"`  // replicas that further steps are still to move
+	PendingMoves    int      `json:"pendingMoves"`  // replicas that later steps still have to move
 	PendingReplicas int64    `json:"pendingCopies"` // blobs to copy; -1 until this version of the ring was checked
 	Devices         []Device `json:"devices"`
 }
@@ -218,7 +218,7 @@ func (h *handler) plan(r *http.Request) (any, error) {
 	return p, nil
 }
 
-// change returns the function that makes a change of the ring. d is the new device for the verb add.
+// change returns the function that applies a change to the ring. d is the new device for the verb add.
 func change(c Change, d ring.Device) func(*ring.Builder) error {
 	return func(b *ring.Builder) error {
 		id := blobref.DeviceID(c.ID)

@@ -13,10 +13,10 @@ import (
 	"time"
 )
 
-// Config holds what a Server needs from the beginning of the start.
+// Config holds what a Server needs before the other parts have started.
 type Config struct {
-	// NotReady returns the reasons why requests cannot be served, and Limits returns what does not work although they
-	// can. Neither is called before Enable.
+	// NotReady returns the reasons why requests cannot be served. Limits returns the features that do not work although
+	// requests can be served. Neither is called before Enable.
 	NotReady, Limits func() []string
 
 	Metrics http.Handler // for /metrics
@@ -55,7 +55,7 @@ func (s *Server) ServeAPI(l net.Listener) {
 	s.serve(mux, l)
 }
 
-// Enable ends the start. Until then, the server is not ready and the admin API refuses all requests.
+// Enable marks the startup as complete. Until then, the server is not ready and the admin API refuses all requests.
 func (s *Server) Enable(services Services) {
 	s.api.Store(new((&handler{services, s.cfg.Logger}).routes()))
 }

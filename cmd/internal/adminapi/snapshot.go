@@ -49,8 +49,8 @@ func (h *handler) snapshot(w http.ResponseWriter, r *http.Request) {
 // ErrSnapshotEnded means that the server has stopped and removed its snapshot.
 var ErrSnapshotEnded = errors.New("the server stopped, and with it the snapshot; run the command again")
 
-// Snapshot takes a snapshot. It exists until release is called. If the server stops before, held is cancelled with the
-// cause ErrSnapshotEnded.
+// Snapshot takes a snapshot, which exists until release is called. If the server stops earlier, held is cancelled with
+// the cause ErrSnapshotEnded.
 func (c *Client) Snapshot(ctx context.Context) (s recovery.Snapshot, held context.Context, release func(), err error) {
 	held, cancel := context.WithCancelCause(ctx)
 	defer func() {

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/recovery"
 )
 
-// TestSnapshotLastsAsLongAsItsReader: it is there while the client is, and goes when the client lets go or dies.
+// A snapshot exists while its client is connected, and is removed when the client releases it or dies.
 func TestSnapshotLastsAsLongAsItsReader(t *testing.T) {
 	released := make(chan struct{})
 	c, _ := serve(t, settings(), adminapi.Services{TakeSnapshot: func(context.Context) (recovery.Snapshot, func(),
@@ -19,7 +19,7 @@ func TestSnapshotLastsAsLongAsItsReader(t *testing.T) {
 	}})
 	s, held, release, err := c.Snapshot(t.Context())
 	if err != nil || s.Store != "/s" || s.Partitions != 4 {
-		t.Fatalf("%+v %v", s, err)
+		t.Fatalf("Snapshot = %+v, %v, want the store /s with 4 partitions", s, err)
 	}
 	select {
 	case <-released:

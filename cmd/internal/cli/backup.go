@@ -403,8 +403,8 @@ func (p *program) backupPrune() *cobra.Command {
 	return c
 }
 
-// stays returns a function that reports whether a backup is kept. If ids has one id, all backups except that one are
-// kept, and otherwise the newest ones, keep in number.
+// stays returns a function that reports whether a backup is kept. If ids contains an id, every other backup is kept.
+// Otherwise the newest keep backups are kept.
 func stays(ctx context.Context, repo *backup.Repository, keep int, ids []string) (func(backup.Listed) bool, error) {
 	all, err := repo.List(ctx)
 	if err != nil {
@@ -421,7 +421,7 @@ func stays(ctx context.Context, repo *backup.Repository, keep int, ids []string)
 			return nil, fmt.Errorf("%w: %d backups begin with %q", backup.ErrNoBackup, len(drop), ids[0])
 		}
 	} else {
-		// Damaged backups do not count, so that they do not replace good ones.
+		// Damaged backups are not counted, so that they do not displace good backups.
 		good := 0
 		for _, l := range slices.Backward(all) {
 			if good >= keep {

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// Whatever is in a secret, a shell must see just that.
+// A shell must read a secret unchanged, whatever characters it contains.
 func TestEnvSurvivesTheShell(t *testing.T) {
 	for _, secret := range []string{"plain", "it's", `a"b`, "$HOME", "`id`", `back\slash`, "a b", "*", "!x", "#x",
 		"a/b+c=="} {
@@ -29,7 +29,7 @@ func TestEnvSurvivesTheShell(t *testing.T) {
 	}
 }
 
-func TestEnvForgetsWhatWouldGetInTheWay(t *testing.T) {
+func TestEnvUnsetsConflictingVariables(t *testing.T) {
 	var lines bytes.Buffer
 	if err := writeEnv(&lines, "sh", credentials{"AK", "SK"},
 		datadir.Server{Endpoint: "http://h:1", Region: "r"}); err != nil {
@@ -41,7 +41,7 @@ func TestEnvForgetsWhatWouldGetInTheWay(t *testing.T) {
 		"AWS_ENDPOINT_URL_EC2=http://old",
 		"AWS_ENDPOINT_URL_STS=http://old", "AWS_ENDPOINT_URL_IAM=http://old")
 	if out, err := cmd.Output(); err != nil || string(out) != "[]\n" {
-		t.Errorf("%q, %v", out, err)
+		t.Errorf("the shell printed %q, %v, want [] because the old variables are unset", out, err)
 	}
 }
 
@@ -68,14 +68,14 @@ func TestReadCredentials(t *testing.T) {
 	}
 }
 
-// Before the first answer of a server, env goes by the settings.
+// If no server has run yet, the env command derives the endpoint from the settings.
 func TestLocateWithoutAServer(t *testing.T) {
 	dir := t.TempDir()
 	cfg := config.Default()
 	cfg.Listen = "0.0.0.0:9999"
 	s, err := locate(dir, cfg)
 	if err != nil || s.Endpoint != "http://127.0.0.1:9999" || s.CABundle != "" {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("locate without TLS = %+v, %v, want http://127.0.0.1:9999 and no CA bundle", s, err)
 	}
 	cfg.TLSSelfSigned = true
 	tls := datadir.TLSDir(dir)
@@ -87,7 +87,7 @@ func TestLocateWithoutAServer(t *testing.T) {
 	}
 	s, err = locate(dir, cfg)
 	if err != nil || !strings.HasPrefix(s.Endpoint, "https://") || s.CABundle != tlscert.CAFile(tls) {
-		t.Errorf("%+v, %v", s, err)
+		t.Errorf("locate with TLS = %+v, %v, want an https endpoint and the self-signed CA bundle", s, err)
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/fence"
 )
 
-// fence is the process that a server starts for the guests that other hosts may take over.
+// fence returns the command for the process that a server starts to fence the VMs that other hosts may take over.
 func (p *program) fence() *cobra.Command {
 	return &cobra.Command{
 		Use: "fence", Hidden: true, Args: args(0, ""), RunE: func(*cobra.Command, []string) error {

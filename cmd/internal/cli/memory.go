@@ -58,7 +58,7 @@ func followLiveHeap(configured int64, quit <-chan struct{}) {
 		case <-time.After(time.Second):
 		}
 		metrics.Read(samples)
-		// The limit also counts stacks, gaps between objects and the runtime's own tables. They must not take the room
+		// The limit also counts stacks, fragmentation and the runtime's own tables. These must not reduce the headroom
 		// for garbage.
 		live, overhead := value(0), value(1)-value(2)-value(3)-value(4)
 		if next := max(configured, overhead+live+live/5); next != limit {

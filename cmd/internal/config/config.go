@@ -24,7 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compat"
 )
 
-// maxInlineLimit is the size of bodies that the caches and logs of the store are made for.
+// maxInlineLimit is the largest body size that the caches and logs of the store are designed for.
 const maxInlineLimit = 16 << 10
 
 // Config holds the settings of one server.
@@ -32,7 +32,7 @@ type Config struct {
 	Data        []string // data directories; each has a device, and the first also has the store
 	Listen      string   // host:port of the API
 	AdminListen string   // host:port of health and metrics; "off" for none
-	AdminHosts  []string // names that the Host header may have there, besides IP addresses and localhost
+	AdminHosts  []string // names allowed in the Host header on the admin listener, besides IP addresses and localhost
 
 	MaxConnections  int      // connections at a time; 0 means as many as memory and file descriptors allow
 	SharedAddresses []string // address ranges of proxies and gateways, which may use all connections
@@ -55,7 +55,7 @@ type Config struct {
 	StoreReplicas   int      // 1 or 3; 0 chooses at the first start
 
 	Join            string // token of the cluster to join
-	ComputeOnly     bool   // it joins without a replica of the store and without devices
+	ComputeOnly     bool   // join without a replica of the store and without devices
 	ClusterAddress  string // host:port for other nodes
 	NodeName        string
 	NodeZone        string
@@ -77,18 +77,18 @@ type Config struct {
 	QuotaVolumes   int           // per account
 	Quotas         []string      // other quotas per account, NAME=NUMBER
 	TerminatedFor  time.Duration // how long terminated instances stay visible
-	RoleRotation   time.Duration // after which an instance gets new credentials
+	RoleRotation   time.Duration // interval after which an instance gets new credentials
 
-	OIDCPlainHTTP bool     // identity providers on other machines may be reached without TLS
+	OIDCPlainHTTP bool     // identity providers on other hosts may be reached without TLS
 	OIDCAddresses []string // ranges that identity providers of all accounts may be in, besides public addresses
 
 	TLSCert       string   // PEM file with the certificate chain
 	TLSKey        string   // PEM file with the certificate's key
-	TLSSelfSigned bool     // use a certificate of a CA that the server makes in the data directory
+	TLSSelfSigned bool     // use a certificate from a CA that the server creates in the data directory
 	TLSNames      []string // further names and addresses in the self-signed certificate
 
 	Audit         string // which calls are recorded: management, all or off
-	AuditSize     int64  // of the files of each kind of records
+	AuditSize     int64  // size limit for the files of each kind of audit record
 	AuditBucket   string // BUCKET or BUCKET/PREFIX; "" for none
 	AuditInterval time.Duration
 

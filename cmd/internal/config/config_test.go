@@ -93,7 +93,7 @@ func TestListsReplaceAndSplit(t *testing.T) {
 	}
 }
 
-func TestTypes(t *testing.T) {
+func TestValuesAreParsedByType(t *testing.T) {
 	c, err := load(t, "replicas: 3\nstrict-region: true\nshutdown-timeout: 5s\nmemory-limit: 1GiB\n",
 		[]string{"AUREOLE_LIFECYCLE_DAY=10s", "AUREOLE_TLS_SELF_SIGNED=1", "AUREOLE_ROOT_ACCOUNT_ID=000000000042"})
 	if err != nil {
@@ -179,7 +179,7 @@ func TestUnknownEnv(t *testing.T) {
 	}
 }
 
-// The table of docs/operations.md has the settings of the program, all of them, with their defaults and no others.
+// The table in docs/operations.md must list exactly the settings of the program, with their defaults.
 func TestSettingsAreDocumented(t *testing.T) {
 	doc, err := os.ReadFile("../../../docs/operations.md")
 	if err != nil {

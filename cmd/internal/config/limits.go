@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// Resources that the parts of a server use if there are enough, and those that are reserved for listeners, locks, logs
+// The resources that each part of a server uses when enough are available, and the reserve for listeners, locks, logs
 // and connections to other nodes.
 const (
 	maxConnections   = 16384
@@ -34,12 +34,12 @@ type Limits struct {
 	StoreFiles, DeviceFiles int
 	GuestSockets            int
 	Connections, Uploads    int
-	UnauthenticatedBytes    int64 // bytes for requests of unauthenticated senders
+	UnauthenticatedBytes    int64 // bytes for requests of unauthenticated clients
 }
 
 // newLimits divides the file descriptors and the memory. files is the number of descriptors, memory the number of
-// bytes, devices the number of devices, and replicas the number of replicas of each blob. guests says that instances
-// can have guests.
+// bytes, devices the number of devices, and replicas the number of replicas of each blob. guests is true if instances
+// run as VMs.
 func newLimits(files int, memory int64, devices, replicas int, guests bool) Limits {
 	l := Limits{StoreFiles: storeFiles, DeviceFiles: deviceFiles}
 	if storage := l.StoreFiles + 3*l.DeviceFiles*devices; storage > files/2 {
@@ -55,7 +55,7 @@ func newLimits(files int, memory int64, devices, replicas int, guests bool) Limi
 		replicas++ // the data that is being sent to them
 	}
 	l.Uploads = max(min(maxConnections, int(memory/2/int64(memoryPerUpload+replicas*memoryPerReplica))), 16)
-	// half, which one address may have, leaves uploads for others
+	// one address may use half of the connections, and must leave uploads for others
 	l.Connections = max(min(left, maxConnections, l.Uploads*3/2), 16)
 	l.UnauthenticatedBytes = min(max(memory/16, 16<<20), 1<<30)
 	return l

@@ -83,7 +83,7 @@ func load(fs *pflag.FlagSet, environ []string) (Config, error) {
 	return c, c.Validate()
 }
 
-// UnknownEnv returns the AUREOLE_* variables that are no settings. They are probably typing errors, but other programs
+// UnknownEnv returns the AUREOLE_* variables that are not settings. They are probably typing errors, but other programs
 // may use such variables, too. So they cause a warning, not an error.
 func UnknownEnv(environ []string) []string {
 	known := map[string]bool{"AUREOLE_CONFIG": true, "AUREOLE_BACKUP_PASSPHRASE": true}

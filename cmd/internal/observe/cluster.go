@@ -11,12 +11,12 @@ import (
 
 // Cluster is a collector for what a node knows of the shards and of the other nodes.
 type Cluster struct {
-	Shards    func() []replicated.ShardStatus // none while the server is alone
+	Shards    func() []replicated.ShardStatus // empty for a single server
 	Node      func() *cluster.Node
 	Differing func() int64
 }
 
-// Describe implements prometheus.Collector. It names nothing, because a server that is alone has none of these metrics.
+// Describe implements prometheus.Collector. It describes nothing, because a single server has none of these metrics.
 func (Cluster) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// The agent's controllers are created after the metrics are registered, when the hypervisor has answered.
+// The agent's controllers are created after the metrics are registered, once the hypervisor has responded.
 func TestControllersCreatedAfterRegistrationAreExported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		metrics, registry := new(controller.Metrics), prometheus.NewPedanticRegistry()

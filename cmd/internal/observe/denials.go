@@ -44,7 +44,7 @@ type explanation struct {
 	Action     string              `json:"action,omitempty"`
 	Resource   string              `json:"resource,omitempty"`
 	Matched    []statement         `json:"matchedStatements,omitempty"`
-	Unmatched  []statement         `json:"unmatchedStatements,omitempty"` // they are about the action, but do not apply
+	Unmatched  []statement         `json:"unmatchedStatements,omitempty"` // statements that match the action but do not apply to the request
 	Context    map[string][]string `json:"context,omitempty"`
 }
 
@@ -77,7 +77,7 @@ func (d *Denials) Observe(e *awshttp.Event) {
 	}
 	text, err := json.Marshal(x)
 	if err != nil {
-		return // only a time beyond the year 9999 does that
+		return // encoding fails only for a time after the year 9999
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -40,7 +40,7 @@ func TestRequestsAreCounted(t *testing.T) {
 # TYPE aureole_s3_errors_total counter
 aureole_s3_errors_total{code="InternalError",operation="PutObject"} 1
 aureole_s3_errors_total{code="NoSuchBucket",operation="PutObject"} 1
-# HELP aureole_s3_requests_total Answered requests by operation and class of status.
+# HELP aureole_s3_requests_total Completed requests by operation and class of status.
 # TYPE aureole_s3_requests_total counter
 aureole_s3_requests_total{operation="PutObject",status="2xx"} 2
 aureole_s3_requests_total{operation="PutObject",status="3xx"} 0
@@ -77,8 +77,8 @@ func BenchmarkObserve(b *testing.B) {
 	}
 }
 
-// cutAnswer stands for the status 200 of an answer that the server could not bring to its end.
-const cutAnswer = -1
+// truncatedResponse stands for a response with status 200 whose body the server could not finish.
+const truncatedResponse = -1
 
 func TestAccessLogModes(t *testing.T) {
 	for _, tc := range []struct {
@@ -97,14 +97,14 @@ func TestAccessLogModes(t *testing.T) {
 		{"errors", slog.LevelInfo, 503, "WARN"},
 		{"errors", slog.LevelInfo, 500, "ERROR"},
 		{"off", slog.LevelDebug, 500, ""},
-		{"errors", slog.LevelInfo, cutAnswer, "ERROR"},
-		{"off", slog.LevelInfo, cutAnswer, ""},
+		{"errors", slog.LevelInfo, truncatedResponse, "ERROR"},
+		{"off", slog.LevelInfo, truncatedResponse, ""},
 	} {
 		var out bytes.Buffer
 		log := slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: tc.level}))
 		e := event(tc.status, "X")
 		e.Err = errors.New("disk on fire")
-		if tc.status == cutAnswer {
+		if tc.status == truncatedResponse {
 			e.Status, e.Cut = 200, true
 		}
 		observe.NewAccessLog(log, tc.mode).Observe(e)
@@ -125,7 +125,7 @@ func TestAccessLogModes(t *testing.T) {
 	}
 }
 
-func TestStorageFiguresAreCollected(t *testing.T) {
+func TestStorageMetricsAreCollected(t *testing.T) {
 	b, err := ring.New(ring.DefaultConfig())
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// The admin listener answers whoever reaches it, so one address may not take all that the process has for it.
+// The admin listener responds to anybody who can reach it, so one address must not use up all of its connections.
 func TestAdminConnectionsAreBounded(t *testing.T) {
 	c := settings(t.TempDir())
 	c.AdminListen = "0.0.0.0:0"
@@ -32,7 +32,7 @@ func TestAdminConnectionsAreBounded(t *testing.T) {
 		defer conn.Close()
 		open = append(open, conn)
 	}
-	// closed in its turn
+	// the server has closed it
 	if _, err := open[39].Read(make([]byte, 1)); !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the last of 40 connections: %v", err)
 	}
@@ -47,7 +47,7 @@ func TestAdminConnectionsAreBounded(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode != 200 {
-		t.Errorf("another address is answered %s", resp.Status)
+		t.Errorf("a request from another address got %s, want 200", resp.Status)
 	}
 	r.stop()
 	if err := r.wait(t); err != nil {
@@ -55,7 +55,7 @@ func TestAdminConnectionsAreBounded(t *testing.T) {
 	}
 }
 
-// A server that lacks a device is ready, and says what is missing for as long as it is.
+// A server with a failed device is ready, and /readyz names the device until it is active again.
 func TestReadyNamesFailedDevices(t *testing.T) {
 	c := settings(t.TempDir())
 	for range 2 {
@@ -72,8 +72,8 @@ func TestReadyNamesFailedDevices(t *testing.T) {
 		return resp.StatusCode == http.StatusOK
 	})
 	for _, step := range []struct {
-		verb string
-		away bool
+		verb    string
+		missing bool
 	}{{"fail", true}, {"activate", false}} {
 		if _, err := admin.ChangeDevice(t.Context(), adminapi.Change{Verb: step.verb, ID: 3}); err != nil {
 			t.Fatal(err)
@@ -85,7 +85,7 @@ func TestReadyNamesFailedDevices(t *testing.T) {
 		text, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if resp.StatusCode != http.StatusOK ||
-			strings.Contains(string(text), "device 3 at "+filepath.Clean(c.Data[2])) != step.away {
+			strings.Contains(string(text), "device 3 at "+filepath.Clean(c.Data[2])) != step.missing {
 			t.Errorf("after %s /readyz says %d %s", step.verb, resp.StatusCode, text)
 		}
 	}

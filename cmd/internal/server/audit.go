@@ -26,7 +26,7 @@ func (s *Server) openAudit(ctx context.Context) (err error) {
 	return nil
 }
 
-// observers returns what is told of the requests of a front end: its metrics, the access log and the audit.
+// observers returns the observers of a front end's requests: its metrics, the access log and the audit.
 func (s *Server) observers(requests awshttp.Observer, log *slog.Logger) observe.Tee {
 	all := observe.Tee{requests, observe.NewAccessLog(log, s.cfg.AccessLog), &s.denials}
 	if s.cfg.Audit == "off" {

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/systembucket"
 )
 
-// openNetwork opens the virtual networks and makes the default VPC of the root account.
+// openNetwork opens the virtual networks and creates the default VPC of the root account.
 func (s *Server) openNetwork(ctx context.Context) (err error) {
 	c := network.Config{Store: s.store, Logger: s.log.With("part", "network"), Region: s.cfg.Region}
 	if c.Limits, err = s.cfg.NetworkLimits(); err != nil {

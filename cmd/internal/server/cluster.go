@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/cluster"
 )
 
-// join comes before the store and the keys are opened, because a new node gets its secrets from the cluster.
+// join runs before the store and the keys are opened, because a new node gets its secrets from the cluster.
 func (s *Server) join(ctx context.Context) (err error) {
 	s.hostKeys.Dir = s.dir
 	s.node, err = cluster.Join(ctx, cluster.NodeConfig{
@@ -40,7 +40,7 @@ func (s *Server) openCluster(ctx context.Context) error {
 	return s.cluster.RemoveFormerHosts(ctx)
 }
 
-// activateNode is the last step of a start: the node begins to work for the others.
+// activateNode is the last step of startup: the node begins to work for the other nodes.
 func (s *Server) activateNode(ctx context.Context) error {
 	s.hostCalls.Serve()
 	s.cluster.Start(ctx)

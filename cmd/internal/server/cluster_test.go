@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/cmd/internal/server"
 )
 
-// logHooks is a log that calls a function when a line has its text.
+// logHooks is a log destination that calls a function when a line contains the function's key.
 type logHooks map[string]func()
 
 func (h logHooks) Write(line []byte) (int, error) {
@@ -31,7 +31,7 @@ func (h logHooks) Write(line []byte) (int, error) {
 
 func nodeSettings(t *testing.T, name, ip string) config.Config {
 	c := settings(t.TempDir())
-	l, err := net.Listen("tcp", ip+":0") // a node must keep its port, or two that restart would not find each other
+	l, err := net.Listen("tcp", ip+":0") // a node must keep its port, or two nodes that restart would not find each other
 	if err != nil {
 		t.Fatal(err)
 	}

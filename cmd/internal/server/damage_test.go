@@ -42,8 +42,8 @@ func damageSettings(dir string) config.Config {
 	return c
 }
 
-// realDirectory makes a data directory as a server leaves it when it is killed: after several starts, with objects of
-// all sizes, some of them encrypted.
+// realDirectory creates a data directory as a killed server leaves it: after several starts, with objects of all sizes,
+// some of them encrypted.
 func realDirectory(t *testing.T) (dir string, objects map[string][]byte) {
 	t.Helper()
 	dir = filepath.Join(t.TempDir(), "data")
@@ -106,7 +106,7 @@ func filesOf(t *testing.T, dir string) map[string][]byte {
 	return files
 }
 
-// damageFile does one of the things that happen to a file, or to two, and says what.
+// damageFile applies one kind of damage to one or two files, and returns a description of the damage.
 func damageFile(
 	t *testing.T, rng *rand.Rand, dir string, names []string, files map[string][]byte,
 ) (damaged []string, what string) {
@@ -129,7 +129,7 @@ func damageFile(
 	case kind == 2:
 		clear(p[at:min(len(p), at+4096)])
 		what = "zeros"
-	case kind == 3: // the ends of two files of a kind change places
+	case kind == 3: // swap the ends of two files of the same kind
 		other := name
 		for _, n := range names {
 			if n != name && filepath.Ext(n) == filepath.Ext(name) && filepath.Dir(n) == filepath.Dir(name) &&
@@ -155,10 +155,10 @@ func damageFile(
 	return damaged, fmt.Sprintf("%s at %d of %d", what, at, len(files[name]))
 }
 
-// TestDamagedDirectory hurts the files of a real data directory, one at a time, and starts the server on it. Each
-// answered object is served as it was, or what is wrong is said: by the start, which then costs nothing, or by an error
-// for that object. No object ever seems not to exist, and nothing that holds it is removed. "make damage" tries
-// thousands.
+// TestDamagedDirectory damages the files of a real data directory, one at a time, and starts the server on it. Each
+// acknowledged object is served unchanged, or the damage is reported: either the start fails without losing data, or
+// reading that object fails. No object may appear to be absent, and no file that holds an object may be removed. "make
+// damage" runs thousands of cases.
 func TestDamagedDirectory(t *testing.T) {
 	dir, objects := realDirectory(t)
 	files := filesOf(t, dir)
@@ -210,8 +210,7 @@ func TestDamagedDirectory(t *testing.T) {
 
 var errLost = errors.New("lost without a word")
 
-// serveDamaged starts a server, has it collect what it takes for garbage, and reads all objects. It returns how many
-// were refused.
+// serveDamaged starts a server, runs garbage collection, and reads all objects. It returns how many reads were refused.
 func serveDamaged(t *testing.T, dir string, objects map[string][]byte) (failed int, err error) {
 	t.Helper()
 	log := new(bytes.Buffer)
@@ -254,7 +253,7 @@ func collect(t *testing.T, dir string) {
 	defer cancel()
 	cl := adminapi.NewClient(func(ctx context.Context) (net.Conn, error) { return datadir.DialAdmin(ctx, dir) })
 	defer cl.Close()
-	_, _ = cl.RunTask(ctx, "gc") // it may meet the damage
+	_, _ = cl.RunTask(ctx, "gc") // the damage may make it fail
 }
 
 // copyDirectory copies files and directories, and leaves out sockets.

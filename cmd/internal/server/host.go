@@ -27,7 +27,7 @@ func (s *Server) instanceDir() string {
 	return s.dir.Instances()
 }
 
-// RunsVMs reports whether instances can have guests.
+// RunsVMs reports whether instances run as real VMs.
 func (s *Server) RunsVMs() bool { return s.cfg.Hypervisor == "libvirt" }
 
 // Hypervisor returns a description of the hypervisor for the operator.
@@ -97,7 +97,7 @@ func (s *Server) openAgent(ctx context.Context) (_ host.Agent, _ host.Hypervisor
 	case "libvirt":
 		c.Call = s.hostCalls.Open
 		c.Net = s.openHostNetwork(ctx)
-	case "test": // instances of the in-memory driver have no guests, so they use no memory and no processors
+	case "test": // instances of the in-memory driver have no VMs, so they use no memory and no processors
 		c.NoGuests, c.VCPUs, c.MemoryMiB = true, 1<<20, 1<<30
 	}
 	a, err := agent.Open(ctx, c)
@@ -121,7 +121,7 @@ func (s *Server) openHostNetwork(ctx context.Context) func(imds.Source) (hostnet
 		}
 		var secret []byte
 		if s.cfg.EncryptOverlay {
-			secret = key // all nodes have the same
+			secret = key // the same on all nodes
 		}
 		return netfw.Open(ctx, netfw.Config{
 			Prefix: s.cfg.HostPrefix, Metadata: metadata, Identity: signer, TokenKey: tokenKey,

@@ -8,8 +8,8 @@ import (
 )
 
 func (s *Server) openSealer(context.Context) error {
-	// Make the key before the store. So if there is a store without a key, the key was lost, and this is not the first
-	// start.
+	// Create the key before the store. Then a store without a key means that the key was lost, not that this is the
+	// first start.
 	key, err := s.dir.NodeKey()
 	if err != nil {
 		return err

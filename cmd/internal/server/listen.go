@@ -41,7 +41,7 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	return nil
 }
 
-// reachable returns an address under which this machine can connect to a listener.
+// reachable returns an address at which local clients can connect to a listener.
 func reachable(a net.Addr) string {
 	t, ok := a.(*net.TCPAddr)
 	if !ok || !t.IP.IsUnspecified() {

@@ -123,8 +123,8 @@ func (s *Server) background(what string, run func(context.Context)) {
 	s.onClose(what, func() error { cancel(); running.Wait(); return nil })
 }
 
-// Open opens all parts and the listeners. Requests are served only after Run is called. A node of a cluster waits
-// for a majority, also if it loses that halfway.
+// Open opens all parts and the listeners. Requests are served only after Run is called. A node of a cluster waits for a
+// majority, and waits again if it loses the majority during startup.
 func Open(ctx context.Context, cfg config.Config, log *slog.Logger) (*Server, error) {
 	for {
 		s := &Server{cfg: cfg, log: log}

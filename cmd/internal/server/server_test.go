@@ -27,8 +27,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/datadir"
 )
 
-// Whatever a server started must have ended with it. fasthttp keeps one clock for the process, and the sweeper of a
-// stopped listener wakes once more within a second before it ends.
+// All goroutines of a server must end with it. The exceptions are fasthttp's clock, of which the process has one, and
+// the sweeper of a stopped listener, which wakes once more within a second before it ends.
 func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m,
 		goleak.IgnoreAnyFunction("github.com/valyala/fasthttp.updateServerDate.func1"),
@@ -150,7 +150,7 @@ func TestServesStopsAndLeavesNothingBehind(t *testing.T) {
 	}
 }
 
-// slow is a body that arrives in two parts, the second when it is told to.
+// slow is a request body that arrives in two parts. The test decides when the second part is sent.
 type slow struct {
 	first, second []byte
 	begun         chan struct{}
@@ -173,7 +173,7 @@ func (s *slow) Read(p []byte) (int, error) {
 	return s.rest.Read(p)
 }
 
-// upload sends a body whose second half waits.
+// upload starts an upload and holds back the second half of its body.
 func (r *running) upload(t *testing.T, key string) (*slow, chan error) {
 	t.Helper()
 	half := randomBytes(1 << 20)
@@ -219,7 +219,7 @@ func TestDrainLetsAnUploadFinish(t *testing.T) {
 	r := withBucket(t, settings(dir))
 	body, uploaded := r.upload(t, "k")
 	r.stop()
-	// It listens no more, and says so, while the upload goes on.
+	// The server stops listening and reports that, while the upload continues.
 	waitFor(t, func() bool {
 		c, err := net.Dial("tcp", strings.TrimPrefix(r.Info().Endpoint, "http://"))
 		if err == nil {
@@ -254,7 +254,7 @@ func TestDrainLetsAnUploadFinish(t *testing.T) {
 	}
 }
 
-// TestReadyIsAnnounced: who was told that the server is ready finds it in its data directory.
+// Once the server has announced that it is ready, a client can locate it through its data directory.
 func TestReadyIsAnnounced(t *testing.T) {
 	dir := t.TempDir()
 	s, err := server.Open(context.Background(), settings(dir), slog.New(slog.DiscardHandler))
@@ -291,7 +291,7 @@ func TestReadyIsAnnounced(t *testing.T) {
 	}
 }
 
-// A form that names a key which nobody has is refused before all of it has come.
+// A form with an unknown access key is refused before its whole body has arrived.
 func TestKeyIsLookedUpBeforeTheBody(t *testing.T) {
 	r := start(t, settings(t.TempDir()))
 	for service, want := range map[string]string{"ec2": "AuthFailure", "sts": "InvalidClientTokenId"} {
@@ -309,7 +309,7 @@ func TestKeyIsLookedUpBeforeTheBody(t *testing.T) {
 		_ = c.SetDeadline(time.Now().Add(testutil.Timeout))
 		response, err := io.ReadAll(c)
 		if !strings.Contains(string(response), want) {
-			t.Errorf("%s answers %v %s", service, err, response)
+			t.Errorf("%s responded %s (error %v), want %q", service, response, err, want)
 		}
 		_ = c.Close()
 	}
@@ -340,7 +340,7 @@ func TestDrainIsBounded(t *testing.T) {
 	assertAbsent(t, dir, "k")
 }
 
-func TestForceCutsAtOnce(t *testing.T) {
+func TestForcedStopClosesConnectionsAtOnce(t *testing.T) {
 	dir := t.TempDir()
 	c := settings(dir)
 	c.ShutdownTimeout = time.Minute
@@ -359,7 +359,7 @@ func TestForceCutsAtOnce(t *testing.T) {
 	assertAbsent(t, dir, "k")
 }
 
-// assertAbsent starts the server again and looks.
+// assertAbsent restarts the server and checks that the object does not exist.
 func assertAbsent(t *testing.T, dir, key string) {
 	t.Helper()
 	r := start(t, settings(dir))
@@ -395,7 +395,7 @@ func TestFailedOpenLeavesNothingOpen(t *testing.T) {
 			t.Errorf("%s: opened", name)
 		}
 	}
-	// Each failure gave back the directory, the ports and the devices.
+	// Each failed start has released the directory, the ports and the devices.
 	r := start(t, settings(dir))
 	r.stop()
 	if err := r.wait(t); err != nil {
@@ -403,8 +403,7 @@ func TestFailedOpenLeavesNothingOpen(t *testing.T) {
 	}
 }
 
-// TestInstanceTypes: what is wrong with a file of instance types is said at the start, by the names of file, type and
-// field.
+// An invalid file of instance types is reported at startup, with the names of the file, the type and the field.
 func TestInstanceTypes(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "types.yaml")
 	for text, want := range map[string]string{

@@ -32,7 +32,7 @@ func (s *Server) openStore(ctx context.Context) (err error) {
 	c := datadir.StoreConfig{
 		Engine: local.Default(""), DataDirs: s.cfg.Data, Replicas: s.cfg.StoreReplicas, Logger: s.log,
 	}
-	// a launch of 5,000 instances, so that a host that falls behind need not list all rows again
+	// enough for a launch of 5,000 instances, so that a host that falls behind need not list all rows again
 	c.Engine.WatchBytes = 16 << 20
 	c.Engine.CacheBytes, c.Engine.OpenFiles = s.cfg.CacheSize, s.limits.StoreFiles
 	if s.storeFiles, err = datadir.OpenStore(ctx, s.dir, c); err != nil {

@@ -43,11 +43,11 @@ func SelfSigned(dir string, names []string, log *slog.Logger) (*Source, error) {
 	return newSource(certFile, keyFile, renew, log)
 }
 
-// ensure makes the authority and the certificate if they are missing, expire soon, or have other names.
+// ensure creates the authority and the certificate if they are missing, expire soon, or have other names.
 func ensure(dir, certFile, keyFile string, names []string, now time.Time) error {
 	ca, caKey, err := loadPair(CAFile(dir), filepath.Join(dir, "ca.key"))
 	if err == nil && now.After(ca.NotAfter.Add(-certLife)) {
-		err = fs.ErrNotExist // the authority expires before a new certificate would, so make a new one
+		err = fs.ErrNotExist // the authority expires before a new certificate would, so create a new authority
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		ca, caKey, err = makeCA(dir, now)
@@ -153,7 +153,7 @@ func loadPair(certFile, keyFile string) (*x509.Certificate, *ecdsa.PrivateKey, e
 	}
 	ec, ok := key.(*ecdsa.PrivateKey)
 	if !ok || !ec.PublicKey.Equal(cert.PublicKey) {
-		// A crash between the two writes has left a new certificate with an old key. Make both again.
+		// A crash between the two writes has left a new certificate with an old key. Create both again.
 		return nil, nil, fs.ErrNotExist
 	}
 	return cert, ec, nil

@@ -48,7 +48,7 @@ func TestSelfSignedCoversItsNames(t *testing.T) {
 	for _, name := range []string{"localhost", "127.0.0.1", "::1", "s3.test", "bucket.s3.test", "extra.test",
 		"10.9.8.7"} {
 		if _, err := handshake(t, src, CAFile(dir), name); err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("handshake for the name %s: %v, want success", name, err)
 		}
 	}
 	if _, err := handshake(t, src, CAFile(dir), "other.test"); err == nil {
@@ -56,7 +56,7 @@ func TestSelfSignedCoversItsNames(t *testing.T) {
 	}
 	for _, name := range []string{"ca.key", "key.pem"} {
 		if fi, err := os.Stat(filepath.Join(dir, name)); err != nil || fi.Mode().Perm() != 0o600 {
-			t.Errorf("%s: %v %v", name, fi.Mode(), err)
+			t.Errorf("%s has mode %v (error %v), want 0600", name, fi.Mode(), err)
 		}
 	}
 }

@@ -17,7 +17,7 @@ import (
 
 const (
 	lanes     = 8        // streams in a batch
-	minQueued = 8 << 10  // bytes; less is hashed at once
+	minQueued = 8 << 10  // bytes; smaller writes are hashed immediately
 	maxStep   = 64 << 10 // bytes of each stream in one call of blocks, which cannot be preempted
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/checksum/md5batch"
 )
 
-// compare writes pieces of random sizes to streams in turns, and compares their sums with those of crypto/md5.
+// compare writes pieces of random sizes to the streams in turn, and compares their sums with those of crypto/md5.
 func compare(t *testing.T, q *md5batch.Queue, seed byte, streams int) {
 	source := rand.NewChaCha8([32]byte{seed})
 	random := rand.New(source)

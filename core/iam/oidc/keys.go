@@ -27,17 +27,17 @@ import (
 )
 
 const (
-	keyLifetime   = time.Minute // after which a key that the provider has withdrawn is refused
-	fetchInterval = time.Second // between two requests for the keys of a provider, however many bad tokens come
+	keyLifetime   = time.Minute // time after which a key that the provider has withdrawn is refused
+	fetchInterval = time.Second // minimum time between two requests for the keys of a provider, however many bad tokens arrive
 	fetchTimeout  = 10 * time.Second
 	maxDocument   = 256 << 10
 	maxKeys       = 100
-	maxProviders  = 1024 // whose keys are kept
+	maxProviders  = 1024 // number of providers whose keys are cached
 )
 
 // Verifier verifies tokens and keeps the keys of their providers. The zero value is ready for use.
 type Verifier struct {
-	PlainHTTP bool           // allow http:// for all hosts, not only for this machine
+	PlainHTTP bool           // allow http:// for all hosts, not only for the local host
 	Allowed   []netip.Prefix // addresses that all providers may have, besides public ones
 
 	mu   sync.Mutex
@@ -69,7 +69,7 @@ func (v *Verifier) CheckURL(text string) error {
 }
 
 func (v *Verifier) keySet(p *Provider) *keySet {
-	name := fmt.Sprintf("%s %t %q", p.URL, p.Local, p.Thumbprints) // one account's thumbprints say nothing for another
+	name := fmt.Sprintf("%s %t %q", p.URL, p.Local, p.Thumbprints) // the thumbprints of one account must not apply to another
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.sets[name] == nil {
@@ -82,7 +82,8 @@ func (v *Verifier) keySet(p *Provider) *keySet {
 	return v.sets[name]
 }
 
-// withKeys returns nil if signed accepts a key of the provider. Before it refuses, it fetches the keys again: they may be new.
+// withKeys returns nil if signed accepts a key of the provider. Before it fails, it fetches the keys again, because the
+// provider may have rotated them.
 func (v *Verifier) withKeys(ctx context.Context, p *Provider, signed func(jose.JSONWebKey) bool) error {
 	set, now := v.keySet(p), time.Now()
 	if f := set.last.Load(); now.Sub(f.began) < keyLifetime && slices.ContainsFunc(f.keys, signed) {
@@ -104,7 +105,7 @@ func (v *Verifier) withKeys(ctx context.Context, p *Provider, signed func(jose.J
 	return nil
 }
 
-// fetchSince returns the result of a request that began after a time. Callers that wait together share one.
+// fetchSince returns the result of a fetch that began after the given time. Concurrent callers share one fetch.
 func (s *keySet) fetchSince(ctx context.Context, p *Provider, since time.Time) *fetched {
 	select {
 	case s.fetching <- struct{}{}:
@@ -158,7 +159,7 @@ func (p *Provider) get(ctx context.Context, address string, into any) error {
 		return fmt.Errorf("oidc: %.255q is not an HTTPS address", address)
 	}
 	transport := &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: maxDocument, TLSClientConfig: &tls.Config{
-		InsecureSkipVerify: true, // VerifyConnection does it
+		InsecureSkipVerify: true, // VerifyConnection verifies the chain
 		VerifyConnection:   func(c tls.ConnectionState) error { return p.verifyChain(req.URL.Hostname(), c.PeerCertificates) },
 	}}
 	if !p.Local {
@@ -175,11 +176,11 @@ func (p *Provider) get(ctx context.Context, address string, into any) error {
 	return json.NewDecoder(io.LimitReader(res.Body, maxDocument)).Decode(into)
 }
 
-// special holds the ranges that package netip takes for public, but that lead into the networks of a site (RFC 6890).
+// special holds the ranges that package netip considers public, but that lead into the networks of a site (RFC 6890).
 var special = []string{"0.0.0.0/8", "100.64.0.0/10", "192.0.0.0/24", "198.18.0.0/15", "240.0.0.0/4", "::/96", "64:ff9b::/32", "2002::/16", "fec0::/10"}
 
-// checkAddress keeps connections from services that only this machine or its site should reach. It sees the address that a
-// name resolved to.
+// checkAddress prevents connections to services that only this host or its site should reach. It checks the address
+// that a name resolved to.
 func (p *Provider) checkAddress(_, address string, _ syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
 	a := to.Addr().Unmap().WithZone("")

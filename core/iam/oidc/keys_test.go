@@ -7,8 +7,9 @@ import (
 	"testing"
 )
 
-// A test through STS could only try this machine's addresses without sending packets elsewhere.
-func TestAddressesOfProviders(t *testing.T) {
+// The check is tested directly, because a test through STS could try only local addresses without sending packets to
+// other hosts.
+func TestProviderAddressesAreRestricted(t *testing.T) {
 	p := Provider{allowed: []netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")}}
 	for want, hosts := range map[bool]string{
 		true: "203.0.113.7 2001:db8::1 10.1.2.3 ::ffff:10.1.2.3",
@@ -17,7 +18,7 @@ func TestAddressesOfProviders(t *testing.T) {
 	} {
 		for host := range strings.FieldsSeq(hosts) {
 			if err := p.checkAddress("tcp", net.JoinHostPort(host, "443"), nil); (err == nil) != want {
-				t.Errorf("%s: %v", host, err)
+				t.Errorf("checkAddress(%s) = %v, want allowed = %v", host, err, want)
 			}
 		}
 	}

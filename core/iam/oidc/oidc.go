@@ -1,8 +1,9 @@
 // Package oidc verifies ID tokens of OpenID Connect providers, as STS does.
 //
-// A token is accepted only if a key that its issuer publishes has signed it with an asymmetric algorithm, if it is for a
-// registered client, and if it is valid now. Keys and URLs in the token are never used. The package connects only to
-// providers that its caller knows, and errors show nothing of what they answered. Their reasons are the codes of STS.
+// A token is accepted only if a key that its issuer publishes has signed it with an asymmetric algorithm, if it is for
+// a registered client, and if it is valid now. Keys and URLs in the token are never used. The package connects only to
+// providers that its caller knows, and errors reveal nothing of their responses. The reasons of errors are the error
+// codes of STS.
 package oidc
 
 import (
@@ -21,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// Provider is what an account has registered.
+// Provider is an identity provider that an account has registered.
 type Provider struct {
 	URL         string
 	ClientIDs   []string
@@ -49,7 +50,7 @@ func invalid(format string, args ...any) *errs.E {
 	return errs.New(errs.Invalid, "InvalidIdentityToken", format, args...)
 }
 
-// claims are those that have a meaning to STS.
+// claims holds the claims that STS interprets.
 type claims struct {
 	jwt.Claims
 	Party          string   `json:"azp"`
@@ -105,7 +106,7 @@ func (c *claims) identity(audience string, all map[string]any) (*Identity, error
 	}
 	tags := map[string][]string{}
 	maps.Copy(tags, c.Tags.Values)
-	for _, name := range slices.Sorted(maps.Keys(all)) { // of names that differ in case, the one in lower case counts
+	for _, name := range slices.Sorted(maps.Keys(all)) { // among names that differ only in case, the lower-case name wins
 		if key, ok := strings.CutPrefix(name, "https://aws.amazon.com/tags/principal_tags/"); ok {
 			tags[key] = texts(all[name])
 		} else {

@@ -233,7 +233,8 @@ func parsePrefix(s string) (netip.Prefix, bool) {
 	return netip.PrefixFrom(a, a.BitLen()), true
 }
 
-// equalInAnyCase is true for all spellings of one tag's key. strings.EqualFold alone does not take İ for i.
+// equalInAnyCase reports whether two tag keys differ only in case. strings.EqualFold alone does not treat İ as equal to
+// i.
 func equalInAnyCase(have, want string) bool {
 	return strings.EqualFold(strings.ToLower(have), strings.ToLower(want))
 }

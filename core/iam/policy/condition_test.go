@@ -9,8 +9,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// TestConditions holds every operator, with its qualifiers, against requests that do and do not have the key.
-// A row reads: operator, values of the policy, values of the request ("-" when the key is absent), verdict.
+// TestConditions evaluates every operator, with its qualifiers, for requests with and without the key. A row contains
+// the operator, the values of the policy, the values of the request ("-" when the key is absent) and the expected
+// result.
 func TestConditions(t *testing.T) {
 	rows := []struct {
 		op, want, have string
@@ -125,7 +126,7 @@ func TestConditions(t *testing.T) {
 		{"Null", "false", "x", true},
 		{"Null", "false", "-", false},
 
-		// Every operator with IfExists: without the key it holds, with it as ever.
+		// Every operator with IfExists: the condition is true without the key, and is evaluated as usual with the key.
 		{"StringEqualsIgnoreCaseIfExists", "AbC", "-", true},
 		{"StringEqualsIgnoreCaseIfExists", "AbC", "abc", true},
 		{"StringEqualsIgnoreCaseIfExists", "AbC", "x", false},
@@ -196,18 +197,19 @@ func TestConditions(t *testing.T) {
 		{"NumericNotEquals", "1", "-", true},
 		{"DateNotEquals", "2026-01-02", "-", true},
 		{"ArnNotEquals", "arn:aws:s3:::b", "-", true},
-		// Positive ones without the key.
+		// Positive operators without the key.
 		{"DateLessThan", "2026-01-02", "-", false},
 		{"DateEquals", "2026-01-02", "-", false},
 		{"BinaryEquals", "QUJD", "-", false},
 		{"ArnEquals", "arn:aws:s3:::b", "-", false},
 		{"NumericGreaterThanEquals", "1", "-", false},
-		// Without a qualifier, several values of the request: one that matches is enough, for negated operators none may.
+		// A request with several values, and no qualifier: one match is enough, and for negated operators no value may
+		// match.
 		{"StringEquals", "a", "b,a", true},
 		{"StringNotEquals", "a", "b,a", false},
 		{"StringNotLike", "a*", "b,ab", false},
 		{"NotIpAddress", "10.0.0.0/8", "11.1.1.1,10.1.1.1", false},
-		// Dates as IAM takes them, epoch seconds included.
+		// The date formats that IAM accepts, including epoch seconds.
 		{"DateEquals", "1767322800", "2026-01-02T03:00:00Z", true},
 		{"DateLessThan", "2026-01-02T03:04Z", "2026-01-02T03:03:59Z", true},
 		// Both sides of the qualifiers, for every kind of operator.
@@ -275,7 +277,7 @@ func TestConditions(t *testing.T) {
 		{"StringEquals", "${$}5", "$5", true},
 		{"StringLike", "${no:such, 'fall*'}", "fallback", false}, // a default is literal, like a value
 		{"StringEquals", "${aws:username}-${aws:username}", "alice-alice", true},
-		{"StringEquals", "${many:values}", "a", false}, // a variable of several values has none
+		{"StringEquals", "${many:values}", "a", false}, // a variable with several values counts as unset
 		{"StringEquals", "${many:values, 'none'}", "none", true},
 		{"ArnLike", "arn:aws:s3:::${aws:username}*", "arn:aws:s3:::alice-x", true},
 		{"NumericEquals", "${the:number}", "7", true},

@@ -73,8 +73,9 @@ func DecideByType(r *Request, d *Documents) (Decision, Type) {
 		identity = Allowed
 	}
 	if same && resource == Allowed && min(identity, boundary, session) != Allowed {
-		// What a resource allows to its own account, the account has to allow to its users. What it allows to a role counts
-		// like a policy of the role. What it allows to the user or the session itself has no limits.
+		// If a resource policy allows its own account, the account must still allow its users. An Allow for a role
+		// counts like a policy of the role. An Allow for the user or the session itself is not limited by boundaries or
+		// session policies.
 		itself := *r
 		itself.Principal.Itself = true
 		if d.Resource.Evaluate(&itself) == Allowed {
@@ -86,7 +87,7 @@ func DecideByType(r *Request, d *Documents) (Decision, Type) {
 	}
 	if same && d.Granted {
 		identity = Allowed
-		if !strings.Contains(p.ARN, ":assumed-role/") && p.RoleARN == "" { // what is granted to a role counts like a policy of the role
+		if !strings.Contains(p.ARN, ":assumed-role/") && p.RoleARN == "" { // a grant to a role counts like a policy of the role
 			boundary = Allowed
 		}
 	}

@@ -9,7 +9,7 @@ import (
 // pattern is text with wildcards. Each element is a character or one of wildMany and wildOne.
 type pattern []rune
 
-// The wildcards are no Unicode characters, so an escaped or substituted '*' is never taken for a wildcard.
+// The wildcards are not Unicode characters, so an escaped or substituted '*' is never mistaken for a wildcard.
 const (
 	wildMany rune = -1 // any number of characters
 	wildOne  rune = -2 // exactly one character
@@ -112,7 +112,8 @@ func Matches(pat, text string) bool {
 	return false
 }
 
-// literalPrefix returns the length of the plain ASCII text that all patterns begin with. It is 0 if one may have a variable.
+// literalPrefix returns the length of the plain ASCII text that all patterns begin with. It is 0 if any pattern may
+// contain a variable.
 func literalPrefix(patterns []string) (n int) {
 	for i, p := range patterns {
 		if strings.Contains(p, "$") {
@@ -127,8 +128,8 @@ func literalPrefix(patterns []string) (n int) {
 	return n
 }
 
-// matchesAction is like Matches, but ignores the case of ASCII letters. It may go back in the text, because the names of
-// actions are short.
+// matchesAction is like Matches, but ignores the case of ASCII letters. It can afford to backtrack, because the names
+// of actions are short.
 func matchesAction(pat, text string) bool {
 	if text == pat {
 		return true

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// The patterns are made from their texts, so that long ones match too.
+// The patterns are derived from the texts, so that long patterns match too.
 func TestWildcardsAgreeWithRegexp(t *testing.T) {
 	r, letters, hits := rand.New(rand.NewPCG(1, 2)), []string{"a", "a", "b", "ü"}, 0
 	const cases = 3000
@@ -44,7 +44,7 @@ func TestWildcardsAgreeWithRegexp(t *testing.T) {
 	}
 }
 
-// BenchmarkLongWildcards has patterns that nearly fit at every place of a long text.
+// BenchmarkLongWildcards uses patterns that almost match at every position of a long text.
 func BenchmarkLongWildcards(b *testing.B) {
 	text := strings.Repeat("a", 16000)
 	for name, pat := range map[string]string{"end": "*" + text[:8000] + "b", "middle": "*" + text[:8000] + "b*", "marks": "*" + strings.Repeat("a?", 4000) + "b*"} {

@@ -54,7 +54,7 @@ type Lenience struct {
 // Parse parses and validates a document of at most MaxDocument bytes. All errors wrap ErrMalformed.
 func Parse(data []byte, kind Kind) (*Document, error) { return ParseLeniently(data, kind, Lenience{}) }
 
-// ParseLeniently is like Parse, but also accepts what may allows.
+// ParseLeniently is like Parse, but also accepts the deviations that the argument may enables.
 func ParseLeniently(data []byte, kind Kind, may Lenience) (*Document, error) {
 	if len(data) > MaxDocument {
 		return nil, malformed("policy exceeds the maximum size of %d bytes", MaxDocument)
@@ -70,7 +70,7 @@ func ParseLeniently(data []byte, kind Kind, may Lenience) (*Document, error) {
 	d := &Document{Version: Version2008, ID: w.ID}
 	if w.Version != nil {
 		d.Version = ""
-		_ = json.Unmarshal(w.Version, &d.Version) // a value that is no string counts as no version
+		_ = json.Unmarshal(w.Version, &d.Version) // a value that is not a string counts as a missing version
 	}
 	if d.Version != Version2008 && d.Version != Version2012 {
 		return nil, malformed("The policy must contain a valid version string")
@@ -146,7 +146,7 @@ func decodeStatements(raw json.RawMessage) ([]wireStatement, error) {
 func checkShape(data []byte, repeats bool) (braces []Position, err error) {
 	at, read := Position{1, 0}, 0
 	dec := json.NewDecoder(bytes.NewReader(data))
-	var open []map[string]bool // the names in each object around; nil for a list
+	var open []map[string]bool // the member names of each enclosing object; nil for a list
 	for name := false; ; {     // name says that a name or the end of an object comes next
 		t, err := dec.Token()
 		if errors.Is(err, io.EOF) {
@@ -187,7 +187,7 @@ func checkShape(data []byte, repeats bool) (braces []Position, err error) {
 	}
 }
 
-// inStatements reports whether an object inside of those that are open is a statement.
+// inStatements reports whether an object that begins inside the currently open values is a statement.
 func inStatements(open []map[string]bool) bool {
 	return len(open) == 1 || len(open) == 2 && open[1] == nil
 }
@@ -276,7 +276,7 @@ func (w *wireStatement) principal(s *Statement, kind Kind, may Lenience) error {
 		if text != "*" {
 			return malformed("Invalid principal in policy")
 		}
-		if kind == Trust && !may.Repeats { // stored ones keep their meaning
+		if kind == Trust && !may.Repeats { // stored documents keep their meaning
 			return malformed(`AssumeRolepolicy contained an invalid principal: "STAR":"*".`)
 		}
 		ps.Any = true

@@ -46,7 +46,7 @@ type Document struct {
 	ID         string
 	Statements []Statement
 
-	// AccountMeansUsers makes what a resource policy allows to its own account count for all users of the account.
+	// AccountMeansUsers makes an Allow for the resource's own account apply to all users of that account.
 	AccountMeansUsers bool
 }
 
@@ -95,16 +95,16 @@ type Condition struct {
 	Values   []string
 }
 
-// Principal is the sender of the request.
+// Principal is the caller of the request.
 type Principal struct {
 	Anonymous   bool
 	AccountID   string
 	CanonicalID string
 	ARN         string // arn:aws:iam::111122223333:user/alice, or the ARN of an assumed role's session
-	RoleARN     string // the role of the session, or the user who made a federated user; else empty
+	RoleARN     string // the role of the session, or the user who created a federated user; else empty
 	Root        bool   // it is the root of the account
 	Service     string // a service that acts on its own, such as "logging.s3.amazonaws.com"
-	Provider    string // ARN of the identity provider of a sender who has no account
+	Provider    string // ARN of the identity provider of a caller who has no account
 	Bounded     bool   // it has a permissions boundary
 	ByName      bool   // only statements that name the service or provider allow it anything, not those for everybody
 	Itself      bool   // only statements for the principal itself or for everybody match it, not those for its account
@@ -117,7 +117,7 @@ type Request struct {
 	Resource        string              // ARN
 	ResourceAccount string              // the owner of the resource
 	Context         map[string][]string // condition keys, in lower case
-	Keys            Keys                // provides those that are not in Context; may be nil
+	Keys            Keys                // provides the keys that are not in Context; may be nil
 }
 
 // Keys provides the values of condition keys when a statement needs them.
@@ -212,7 +212,7 @@ func (s *Statement) hasResource(r *Request, variables bool) bool {
 			return Matches(p, r.Resource)
 		}
 		pat, ok := expand(p, r.Resource, r, variables)
-		if !ok { // then no statement allows anything: not what is outside of an unknown resource either
+		if !ok { // an unresolved variable allows nothing, not even through NotResource
 			return s.NotResource && s.Effect == Allow
 		}
 		return pat.match(r.Resource)
@@ -238,8 +238,8 @@ func matchAny(patterns []string, hit func(string) bool) bool {
 	return false
 }
 
-// Pack returns copies of documents whose statements, actions and resources lie side by side in memory. Among thousands of
-// users, a decision otherwise spends most of its time waiting for the scattered pieces that the parser leaves.
+// Pack returns copies of documents whose statements, actions and resources are contiguous in memory. With thousands of
+// users, a decision otherwise spends most of its time on cache misses for the scattered allocations of the parser.
 func Pack(docs []*Document) []Document {
 	var lists [][]Statement
 	var patterns []string
@@ -268,7 +268,7 @@ func Pack(docs []*Document) []Document {
 	return packed
 }
 
-// take removes the first n members of a list and returns them.
+// take removes the first n elements of a list and returns them.
 func take[T any](list *[]T, n int) []T {
 	first := (*list)[:n:n]
 	*list = (*list)[n:]

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-// TestElements holds Action, Resource and their Not forms against requests.
-func TestElements(t *testing.T) {
+// TestActionAndResourceMatching evaluates Action, NotAction, Resource and NotResource against requests.
+func TestActionAndResourceMatching(t *testing.T) {
 	const key = "arn:aws:s3:::b/k"
 	rows := []struct {
 		statement, action, resource string
@@ -44,7 +44,7 @@ func TestElements(t *testing.T) {
 		{`"Action":"*","NotResource":"arn:aws:s3:::b/*"`, "s3:GetObject", key, false},
 		{`"Action":"*","NotResource":"arn:aws:s3:::b/*"`, "s3:GetObject", "arn:aws:s3:::c/k", true},
 		{`"Action":"*","NotResource":["arn:aws:s3:::b/*","arn:aws:s3:::c/*"]`, "s3:GetObject", "arn:aws:s3:::c/k", false},
-		{`"Action":"*","NotResource":"arn:aws:s3:::${no:such}/*"`, "s3:GetObject", key, false}, // nobody knows what is excluded
+		{`"Action":"*","NotResource":"arn:aws:s3:::${no:such}/*"`, "s3:GetObject", key, false}, // the excluded resources are unknown
 		{`"Action":"*","Resource":"arn:aws:s3:::b/${aws:username}/*"`, "s3:GetObject", "arn:aws:s3:::b/alice/x", true},
 		{`"Action":"*","Resource":"arn:aws:s3:::b/${aws:username}/*"`, "s3:GetObject", "arn:aws:s3:::b/bob/x", false},
 		{`"Action":"*","Resource":"arn:aws:s3:::b/${no:such}/*"`, "s3:GetObject", "arn:aws:s3:::b//x", false},
@@ -63,13 +63,13 @@ func TestElements(t *testing.T) {
 	}
 }
 
-// TestVariablesNeedTheNewVersion: the older version of the language takes ${…} literally.
+// The older version of the policy language treats ${…} as literal text.
 func TestVariablesNeedTheNewVersion(t *testing.T) {
 	for _, version := range []string{`"Version":"2008-10-17",`, ""} {
 		doc := parse(t, policy.Identity, `{`+version+`"Statement":[{"Effect":"Allow","Action":"*","Resource":"arn:aws:s3:::b/${aws:username}"}]}`)
 		r := policy.Request{Action: "s3:GetObject", Resource: "arn:aws:s3:::b/alice", Context: map[string][]string{"aws:username": {"alice"}}}
 		if got := doc.Evaluate(&r); got != policy.ImplicitDeny {
-			t.Errorf("%s: %v", version, got)
+			t.Errorf("Evaluate with version %q = %v, want ImplicitDeny because variables are not expanded", version, got)
 		}
 		r.Resource = "arn:aws:s3:::b/${aws:username}"
 		if got := doc.Evaluate(&r); got != policy.Allowed {
@@ -217,7 +217,7 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-// TestParseRefuses: what is wrong is refused when it is stored.
+// TestParseRefuses checks that an invalid policy is refused at parse time, before it can be stored.
 func TestParseRefuses(t *testing.T) {
 	ok := `"Effect":"Allow","Action":"s3:GetObject","Resource":"*"`
 	rows := []struct {
@@ -280,7 +280,7 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// TestParseAccepts: the short forms IAM takes, numbers and booleans in conditions among them.
+// TestParseAccepts covers the short forms that IAM accepts, including numbers and booleans in conditions.
 func TestParseAccepts(t *testing.T) {
 	doc := parse(t, policy.Resource, `{"Version":"2012-10-17","Id":"x","Statement":{"Sid":"s","Effect":"Deny","Principal":{"AWS":["*"]},
 		"Action":["s3:*"],"Resource":["*"],"Condition":{"Bool":{"aws:SecureTransport":false},"NumericLessThan":{"s3:max-keys":[10,20]}}}}`)
@@ -295,7 +295,7 @@ func TestParseAccepts(t *testing.T) {
 	}
 }
 
-// FuzzParse: any input is either refused as malformed or gives a document that decides without a panic.
+// FuzzParse checks that any input is either refused as malformed or yields a document that evaluates without a panic.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte(identity("Allow")), "s3:GetObject", "arn:aws:s3:::b/k")
 	f.Add([]byte(resource("Deny", `{"AWS":["*"]}`)), "s3:GetObject", "arn:aws:s3:::b/k")
@@ -316,8 +316,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// TestAllocations: a decision of a request with a policy makes no garbage to speak of.
-func TestAllocations(t *testing.T) {
+// Evaluating a policy for a request must allocate almost nothing.
+func TestDecisionAllocatesLittle(t *testing.T) {
 	doc, err := policy.Parse([]byte(resource("Allow", `{"AWS":"111111111111"}`)), policy.Resource)
 	if err != nil {
 		t.Fatal(err)
@@ -370,7 +370,7 @@ func TestParseLeniently(t *testing.T) {
 		}
 		d, err := policy.ParseLeniently(tc.doc, policy.Resource, tc.may)
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("ParseLeniently, case %s: %v, want success", name, err)
 			continue
 		}
 		r := policy.Request{Principal: policy.Principal{AccountID: "111122223333"}, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k"}
@@ -385,8 +385,8 @@ func TestParseLeniently(t *testing.T) {
 	}
 }
 
-// A service that is given only what is given to it by name is still denied what everybody is denied.
-func TestServiceByName(t *testing.T) {
+// A service principal that is allowed only by statements that name it is still subject to a Deny for all principals.
+func TestDenyForEverybodyAppliesToServices(t *testing.T) {
 	for doc, want := range map[string][2]policy.Decision{
 		`"Effect":"Allow","Principal":"*"`:                                   {policy.Allowed, policy.ImplicitDeny},
 		`"Effect":"Allow","Principal":{"Service":"logs.example"}`:            {policy.Allowed, policy.Allowed},

@@ -6,8 +6,8 @@ import (
 )
 
 // Public reports whether a resource policy is public, as S3's Block Public Access defines it: a statement allows a
-// principal that is not a fixed value, and no condition limits the sender or the origin of the request to fixed values. A
-// nil document is not public.
+// principal that is not a fixed value, and no condition limits the caller or the origin of the request to fixed values.
+// A nil document is not public.
 func (d *Document) Public() bool {
 	if d == nil {
 		return false
@@ -48,7 +48,7 @@ var fixingKeys = map[string]bool{
 	"s3:dataaccesspointarn": true, "s3:dataaccesspointaccount": true,
 }
 
-// fixes reports whether the condition limits the sender or the origin of requests to fixed values.
+// fixes reports whether the condition limits the caller or the origin of requests to fixed values.
 func (c *Condition) fixes() bool {
 	if !fixingKeys[c.Key] || c.Operator.IfExists || c.Operator.Set == ForAllValues || len(c.Values) == 0 {
 		return false

@@ -6,7 +6,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
-func TestPublic(t *testing.T) {
+func TestPublicPoliciesAreRecognized(t *testing.T) {
 	const rest = `,"Action":"s3:GetObject","Resource":"arn:aws:s3:::b/*"`
 	for name, tc := range map[string]struct {
 		statement string
@@ -27,7 +27,7 @@ func TestPublic(t *testing.T) {
 	} {
 		doc, err := policy.Parse([]byte(`{"Version":"2012-10-17","Statement":[{`+tc.statement+`}]}`), policy.Resource)
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Parse, case %s: %v, want success", name, err)
 			continue
 		}
 		if doc.Public() != tc.public {
@@ -39,8 +39,8 @@ func TestPublic(t *testing.T) {
 	}
 }
 
-// What a list of the resource grants counts as what its policy allows; what the policy denies stays denied.
-func TestGranted(t *testing.T) {
+// A grant in the resource's ACL counts like an Allow in the resource policy. An explicit Deny in the policy still wins.
+func TestACLGrantCountsAsResourceAllow(t *testing.T) {
 	doc := func(kind policy.Kind, text string) *policy.Document {
 		t.Helper()
 		d, err := policy.Parse([]byte(text), kind)

@@ -2,20 +2,21 @@ package policy
 
 import "strings"
 
-// spareRoom is how much longer than its subject a value may be. Numbers, dates and addresses are compared with longer ones.
-const spareRoom = 256
+// extraLength is how much longer than its subject an expanded value may be. A number, date or address can match a
+// value whose text is longer.
+const extraLength = 256
 
-// expand returns s as a pattern, with its policy variables replaced by the values of r. A '*' in a value is no wildcard.
-// ok is false if a variable has neither a value nor a default; then nothing matches, as in IAM.
+// expand returns s as a pattern, with its policy variables replaced by the values of r. A '*' in a value is not a
+// wildcard. ok is false if a variable has neither a value nor a default; then nothing matches, as in IAM.
 //
-// The pattern is for comparing with subject. Values are cut once they are too long to match that, because a policy may
-// repeat a long value thousands of times.
+// The pattern is meant to be compared with subject. Values are truncated once they are too long to match subject,
+// because a policy may repeat a long value thousands of times.
 func expand(s, subject string, r *Request, variables bool) (pattern, bool) {
 	if !variables || !strings.Contains(s, "${") {
 		return compile(s), true
 	}
 	var p pattern
-	room := len(subject) + spareRoom
+	remaining := len(subject) + extraLength
 	for len(s) > 0 {
 		i := strings.Index(s, "${")
 		if i < 0 {
@@ -39,7 +40,7 @@ func expand(s, subject string, r *Request, variables bool) (pattern, bool) {
 			return nil, false
 		}
 		for _, c := range value {
-			if room--; room < 0 {
+			if remaining--; remaining < 0 {
 				break
 			}
 			p = append(p, c)

@@ -8,39 +8,39 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 )
 
-// Question describes an action that only reads and is not implemented: the parameters of its request, which are checked
+// UntypedAction describes an action that only reads and is not implemented: the parameters of its request, which are checked
 // like those of other actions, and the lists in its response.
-type Question struct {
+type UntypedAction struct {
 	Lists  []string // names of the elements
 	fields []field
 }
 
 // field describes a parameter.
 type field struct {
-	name        string
-	required    bool
-	kind        string // type in the model, or "filters"
-	least, most int
-	values      []string // of an enumeration
-	fields      []field  // of a structure
-	item        *field   // of a list
+	name             string
+	required         bool
+	kind             string // type in the model, or "filters"
+	minimum, maximum int
+	values           []string // of an enumeration
+	fields           []field  // of a structure
+	item             *field   // of a list
 }
 
-// QuestionOf returns the description of an action. It returns false if the action is not in the model, or if it has Go
+// LookupUntyped returns the description of an action. It returns false if the action is not in the model, or if it has Go
 // types.
-func QuestionOf(action string) (*Question, bool) {
+func LookupUntyped(action string) (*UntypedAction, bool) {
 	text := queryText(action)
 	if text == "" {
 		return nil, false
 	}
-	p := questionParser(text)
-	q := &Question{fields: p.fields()}
+	p := descriptionParser(text)
+	q := &UntypedAction{fields: p.fields()}
 	q.Lists = strings.Fields(strings.TrimPrefix(string(p), ">"))
 	return q, true
 }
 
 // Names returns the names of the parameters.
-func (q *Question) Names() []string {
+func (q *UntypedAction) Names() []string {
 	names := make([]string, len(q.fields))
 	for i := range q.fields {
 		names[i] = q.fields[i].name
@@ -48,24 +48,24 @@ func (q *Question) Names() []string {
 	return names
 }
 
-// questionParser parses the text form of a question, such as "!VpcId:string MaxResults:integer(5,100)
+// descriptionParser parses the description of an action, such as "!VpcId:string MaxResults:integer(5,100)
 // Filter:filters>vpcSet".
-type questionParser string
+type descriptionParser string
 
 // until returns and removes the text before the first of the given characters.
-func (p *questionParser) until(ends string) string {
+func (p *descriptionParser) until(ends string) string {
 	s := string(*p)
 	i := strings.IndexAny(s, ends)
 	if i < 0 {
 		i = len(s)
 	}
-	*p = questionParser(s[i:])
+	*p = descriptionParser(s[i:])
 	return s[:i]
 }
 
-func (p *questionParser) skip() { *p = (*p)[1:] }
+func (p *descriptionParser) skip() { *p = (*p)[1:] }
 
-func (p *questionParser) fields() (out []field) {
+func (p *descriptionParser) fields() (out []field) {
 	for *p != "" && (*p)[0] != '}' && (*p)[0] != '>' {
 		name := p.until(":")
 		p.skip()
@@ -76,7 +76,7 @@ func (p *questionParser) fields() (out []field) {
 	return out
 }
 
-func (p *questionParser) kind() (f field) {
+func (p *descriptionParser) kind() (f field) {
 	switch (*p)[0] {
 	case '[':
 		p.skip()
@@ -91,12 +91,12 @@ func (p *questionParser) kind() (f field) {
 		f = field{kind: "enum", values: strings.Split(p.until(")"), "|")}
 		p.skip()
 	default:
-		f = field{kind: p.until(" ]}>("), least: -1 << 31, most: 1<<31 - 1}
+		f = field{kind: p.until(" ]}>("), minimum: -1 << 31, maximum: 1<<31 - 1}
 		if *p != "" && (*p)[0] == '(' {
 			p.skip()
-			least, most, _ := strings.Cut(p.until(")"), ",")
-			f.least, _ = strconv.Atoi(least)
-			f.most, _ = strconv.Atoi(most)
+			minimum, maximum, _ := strings.Cut(p.until(")"), ",")
+			f.minimum, _ = strconv.Atoi(minimum)
+			f.maximum, _ = strconv.Atoi(maximum)
 			p.skip()
 		}
 	}
@@ -104,7 +104,7 @@ func (p *questionParser) kind() (f field) {
 }
 
 // DecodeQuery checks the parameters of a form and returns the common ones.
-func (q *Question) DecodeQuery(d *query.Decoder, n *query.Node) Common {
+func (q *UntypedAction) DecodeQuery(d *query.Decoder, n *query.Node) Common {
 	var c Common
 	for i := range q.fields {
 		f := &q.fields[i]
@@ -112,7 +112,7 @@ func (q *Question) DecodeQuery(d *query.Decoder, n *query.Node) Common {
 		case "DryRun":
 			c.DryRun = d.Bool(n, f.name)
 		case "MaxResults":
-			c.MaxResults = d.IntIn(n, f.name, f.least, f.most)
+			c.MaxResults = d.IntIn(n, f.name, f.minimum, f.maximum)
 		case "NextToken":
 			c.NextToken = d.String(n, f.name)
 		case "Filter", "Filters":
@@ -135,7 +135,7 @@ func (f *field) decode(d *query.Decoder, n *query.Node) {
 	case "boolean":
 		given = d.Bool(n, f.name) != nil
 	case "integer":
-		given = d.IntIn(n, f.name, f.least, f.most) != nil
+		given = d.IntIn(n, f.name, f.minimum, f.maximum) != nil
 	case "long":
 		given = d.Long(n, f.name) != nil
 	case "double":
@@ -147,9 +147,9 @@ func (f *field) decode(d *query.Decoder, n *query.Node) {
 	case "filters":
 		given = query.Objects[Filter](d, n, f.name) != nil
 	case "structure":
-		if kid := d.Struct(n, f.name); kid != nil {
+		if child := d.Struct(n, f.name); child != nil {
 			given = true
-			f.decodeFields(d, kid)
+			f.decodeFields(d, child)
 		}
 	case "list":
 		given = f.decodeList(d, n)
@@ -168,9 +168,9 @@ func (f *field) decodeFields(d *query.Decoder, n *query.Node) {
 func (f *field) decodeList(d *query.Decoder, n *query.Node) (given bool) {
 	switch f.item.kind {
 	case "structure":
-		for _, kid := range d.List(n, f.name) {
+		for _, child := range d.List(n, f.name) {
 			given = true
-			f.item.decodeFields(d, kid)
+			f.item.decodeFields(d, child)
 		}
 	case "enum":
 		return len(d.Enums(n, f.name, func(v string) bool { return slices.Contains(f.item.values, v) })) > 0

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/ec2api/model"
 )
 
-// TestQuestions checks that requests without Go types are validated like all others.
-func TestQuestions(t *testing.T) {
+// TestUntypedActionsAreValidated checks that requests without Go types are validated like all others.
+func TestUntypedActionsAreValidated(t *testing.T) {
 	for _, tc := range []struct{ action, form, code string }{
 		{"DescribeNatGateways", "", ""},
 		{"DescribeNatGateways", "NatGatewayId.1=nat-1&Filter.1.Name=state&Filter.1.Value.1=available&MaxResults=5&DryRun=false&NextToken=", ""},
@@ -27,11 +27,11 @@ func TestQuestions(t *testing.T) {
 		{"DescribeScheduledInstanceAvailability", "FirstSlotStartTimeRange.EarliestTime=2026-01-02T03:04:05Z&Recurrence.Frequency=Daily", "MissingParameter"},
 		{"GetReservedInstancesExchangeQuote", "ReservedInstanceId.1=a&TargetConfiguration.1.OfferingId=b&TargetConfiguration.1.InstanceCount=2", ""},
 		{"GetReservedInstancesExchangeQuote", "ReservedInstanceId.1=a&TargetConfiguration.1.InstanceCount=2", "MissingParameter"},
-		{"DescribeVpcs", "", "no question"},
+		{"DescribeVpcs", "", "not an untyped action"},
 	} {
 		got := ""
-		if q, ok := model.QuestionOf(tc.action); !ok {
-			got = "no question"
+		if q, ok := model.LookupUntyped(tc.action); !ok {
+			got = "not an untyped action"
 		} else {
 			f, err := query.EC2.Parse("", tc.form)
 			if err != nil {
@@ -48,8 +48,8 @@ func TestQuestions(t *testing.T) {
 			t.Errorf("%s&%s: %q, want %q", tc.action, tc.form, got, tc.code)
 		}
 	}
-	q, _ := model.QuestionOf("DescribeVpcEndpointServices")
+	q, _ := model.LookupUntyped("DescribeVpcEndpointServices")
 	if got := strings.Join(q.Lists, " "); got != "serviceNameSet serviceDetailSet" {
-		t.Errorf("lists: %s", got)
+		t.Errorf("lists of DescribeVpcEndpointServices = %s, want serviceNameSet serviceDetailSet", got)
 	}
 }
