@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/cockroachdb/datadriven"
+
 	"github.com/aureole-cloud/aureole/core/iam/policy"
 )
 
@@ -86,13 +88,13 @@ const (
 )
 
 var (
-	root   = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:iam::111111111111:root", Root: true}
-	alice  = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:iam::111111111111:user/alice"}
-	bob    = policy.Principal{AccountID: other, CanonicalID: otherC, ARN: "arn:aws:iam::222222222222:user/bob"}
-	boss   = policy.Principal{AccountID: other, CanonicalID: otherC, ARN: "arn:aws:iam::222222222222:root", Root: true}
-	role   = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:sts::111111111111:assumed-role/r/s", RoleARN: "arn:aws:iam::111111111111:role/r"}
-	nobody = policy.Principal{Anonymous: true}
-	logger = policy.Principal{Service: "logging.s3.amazonaws.com"}
+	root      = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:iam::111111111111:root", Root: true}
+	alice     = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:iam::111111111111:user/alice"}
+	bob       = policy.Principal{AccountID: other, CanonicalID: otherC, ARN: "arn:aws:iam::222222222222:user/bob"}
+	otherRoot = policy.Principal{AccountID: other, CanonicalID: otherC, ARN: "arn:aws:iam::222222222222:root", Root: true}
+	role      = policy.Principal{AccountID: owner, CanonicalID: ownerC, ARN: "arn:aws:sts::111111111111:assumed-role/r/s", RoleARN: "arn:aws:iam::111111111111:role/r"}
+	nobody    = policy.Principal{Anonymous: true}
+	logger    = policy.Principal{Service: "logging.s3.amazonaws.com"}
 )
 
 func identity(effect string) string {
@@ -103,118 +105,47 @@ func resource(effect, principal string) string {
 	return `{"Version":"2012-10-17","Statement":[{"Effect":"` + effect + `","Principal":` + principal + `,"Action":"s3:*","Resource":"arn:aws:s3:::b/*"}]}`
 }
 
-func notPrincipal(effect, principal string) string {
-	return strings.Replace(resource(effect, principal), `"Principal"`, `"NotPrincipal"`, 1)
-}
-
-// TestDecide is IAM's documented evaluation logic, row by row: who, identity policy, resource policy, boundary, session, verdict.
+// TestDecide checks IAM's documented evaluation logic against the cases in testdata/decide.
 func TestDecide(t *testing.T) {
-	const (
-		yes  = policy.Allowed
-		no   = policy.ImplicitDeny
-		deny = policy.ExplicitDeny
-	)
-	allow, denied := identity("Allow"), identity("Deny")
-	readOnly := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:GetObject","Resource":"*"}]}`
-	ec2Only := `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"ec2:*","Resource":"*"}]}`
-	rows := []struct {
-		name                                  string
-		who                                   policy.Principal
-		identity, resource, boundary, session string
-		want                                  policy.Decision
-	}{
-		{"user without any policy", alice, "", "", "", "", no},
-		{"user with allow", alice, allow, "", "", "", yes},
-		{"user with deny", alice, denied, "", "", "", deny},
-		{"user with a policy on something else", alice, ec2Only, "", "", "", no},
-		{"root of the owner", root, "", "", "", "", yes},
-		{"root of the owner, denied by the resource", root, "", resource("Deny", `"*"`), "", "", deny},
-		{"root of another account", boss, "", "", "", "", no},
-		{"user of another account with own allow", bob, allow, "", "", "", no},
-		{"anonymous", nobody, "", "", "", "", no},
-		{"anonymous with a public resource", nobody, "", resource("Allow", `"*"`), "", "", yes},
-		{"anonymous with AWS star", nobody, "", resource("Allow", `{"AWS":"*"}`), "", "", yes},
-		{"anonymous with a named principal", nobody, "", resource("Allow", `{"AWS":"111111111111"}`), "", "", no},
-		{"anonymous denied", nobody, "", resource("Deny", `"*"`), "", "", deny},
-		{"user named by the resource in the same account", alice, "", resource("Allow", `{"AWS":"arn:aws:iam::111111111111:user/alice"}`), "", "", yes},
-		{"another user named", alice, "", resource("Allow", `{"AWS":"arn:aws:iam::111111111111:user/carol"}`), "", "", no},
-		{"account named by id", alice, "", resource("Allow", `{"AWS":"111111111111"}`), "", "", no},
-		{"account named by root", alice, "", resource("Allow", `{"AWS":"arn:aws:iam::111111111111:root"}`), "", "", no},
-		{"account named among several", alice, "", resource("Allow", `{"AWS":["222222222222","111111111111"]}`), "", "", no},
-		{"account named by canonical id", alice, "", resource("Allow", `{"CanonicalUser":"c1"}`), "", "", no},
-		{"other canonical id", alice, "", resource("Allow", `{"CanonicalUser":"c2"}`), "", "", no},
-		{"cross-account, both allow", bob, allow, resource("Allow", `{"AWS":"arn:aws:iam::222222222222:user/bob"}`), "", "", yes},
-		{"cross-account, only the resource", bob, "", resource("Allow", `{"AWS":"arn:aws:iam::222222222222:user/bob"}`), "", "", no},
-		{"cross-account, only the user", bob, allow, resource("Allow", `{"AWS":"arn:aws:iam::111111111111:user/alice"}`), "", "", no},
-		{"cross-account root named", boss, "", resource("Allow", `{"AWS":"222222222222"}`), "", "", yes},
-		{"cross-account, everybody", bob, allow, resource("Allow", `"*"`), "", "", yes},
-		{"cross-account, resource denies", bob, allow, resource("Deny", `{"AWS":"222222222222"}`), "", "", deny},
-		{"cross-account, user denies", bob, denied, resource("Allow", `"*"`), "", "", deny},
-		{"deny of the resource over allow of the user", alice, allow, resource("Deny", `"*"`), "", "", deny},
-		{"deny of the user over allow of the resource", alice, denied, resource("Allow", `"*"`), "", "", deny},
-		{"deny for somebody else", alice, allow, resource("Deny", `{"AWS":"222222222222"}`), "", "", yes},
-		{"NotPrincipal deny spares the named", alice, allow, notPrincipal("Deny", `{"AWS":"arn:aws:iam::111111111111:user/alice"}`), "", "", yes},
-		{"NotPrincipal deny hits the rest", bob, allow, notPrincipal("Deny", `{"AWS":"arn:aws:iam::111111111111:user/alice"}`), "", "", deny},
-		{"NotPrincipal deny spares the named with its account", alice, allow, notPrincipal("Deny", `{"AWS":["arn:aws:iam::111111111111:user/alice","arn:aws:iam::111111111111:root"]}`), "", "", yes},
-		{"NotPrincipal deny hits others of a listed account", alice, allow, notPrincipal("Deny", `{"AWS":["arn:aws:iam::111111111111:user/carol","arn:aws:iam::111111111111:root"]}`), "", "", deny},
-		{"NotPrincipal deny hits users of an account by id", alice, allow, notPrincipal("Deny", `{"AWS":"111111111111"}`), "", "", deny},
-		{"NotPrincipal deny hits users of an account by canonical id", alice, allow, notPrincipal("Deny", `{"CanonicalUser":"c1"}`), "", "", deny},
-		{"NotPrincipal deny spares the root of a listed account", root, "", notPrincipal("Deny", `{"AWS":"arn:aws:iam::111111111111:root"}`), "", "", yes},
-		{"NotPrincipal deny hits the root of another account", root, "", notPrincipal("Deny", `{"AWS":"222222222222"}`), "", "", deny},
-		{"NotPrincipal deny spares the sessions of a role", role, allow, notPrincipal("Deny", `{"AWS":["arn:aws:iam::111111111111:role/r","111111111111"]}`), "", "", yes},
-		{"NotPrincipal deny spares one session", role, allow, notPrincipal("Deny", `{"AWS":"arn:aws:sts::111111111111:assumed-role/r/s"}`), "", "", yes},
-		{"NotPrincipal deny hits the sessions of another role", role, allow, notPrincipal("Deny", `{"AWS":["arn:aws:iam::111111111111:role/q","111111111111"]}`), "", "", deny},
-		{"NotPrincipal deny of everybody is of nobody", alice, allow, notPrincipal("Deny", `"*"`), "", "", yes},
-		{"NotPrincipal deny spares a service", logger, "", notPrincipal("Deny", `{"Service":"logging.s3.amazonaws.com"}`), "", "", no},
-		{"NotPrincipal deny hits a service", logger, "", notPrincipal("Deny", `{"Service":"other.amazonaws.com"}`), "", "", deny},
-		{"NotPrincipal deny hits the anonymous", nobody, "", notPrincipal("Deny", `{"AWS":"111111111111"}`), "", "", deny},
-		{"NotPrincipal allow gives to the rest", alice, "", notPrincipal("Allow", `{"AWS":"222222222222"}`), "", "", yes},
-		{"NotPrincipal allow passes over the named", alice, "", notPrincipal("Allow", `{"AWS":"111111111111"}`), "", "", no},
-		{"boundary allows too", alice, allow, "", readOnly, "", yes},
-		{"boundary does not allow", alice, allow, "", ec2Only, "", no},
-		{"boundary alone grants nothing", alice, "", "", allow, "", no},
-		{"boundary denies", alice, allow, "", denied, "", deny},
-		{"resource grant outlives a boundary", alice, "", resource("Allow", `{"AWS":"arn:aws:iam::111111111111:user/alice"}`), ec2Only, "", yes},
-		{"session allows too", role, allow, "", "", readOnly, yes},
-		{"session does not allow", role, allow, "", "", ec2Only, no},
-		{"session alone grants nothing", role, "", "", "", allow, no},
-		{"session denies", role, allow, "", "", denied, deny},
-		{"session takes from a resource grant", role, "", resource("Allow", `{"AWS":"arn:aws:iam::111111111111:role/r"}`), "", ec2Only, no},
-		{"session within a resource grant", role, "", resource("Allow", `{"AWS":"arn:aws:iam::111111111111:role/r"}`), "", readOnly, yes},
-		{"boundary takes from a grant to the role", role, "", resource("Allow", `{"AWS":"arn:aws:iam::111111111111:role/r"}`), ec2Only, "", no},
-		{"boundary takes from a grant to the account", alice, allow, resource("Allow", `{"AWS":"111111111111"}`), ec2Only, "", no},
-		{"nothing takes from a grant to the session", role, "", resource("Allow", `{"AWS":"arn:aws:sts::111111111111:assumed-role/r/s"}`), ec2Only, ec2Only, yes},
-		{"boundary across accounts", bob, allow, resource("Allow", `"*"`), ec2Only, "", no},
-		{"role named", role, "", resource("Allow", `{"AWS":"arn:aws:iam::111111111111:role/r"}`), "", "", yes},
-		{"session named", role, "", resource("Allow", `{"AWS":"arn:aws:sts::111111111111:assumed-role/r/s"}`), "", "", yes},
-		{"boundary and session", role, allow, "", readOnly, readOnly, yes},
-		{"boundary and session apart", role, allow, "", ec2Only, readOnly, no},
-		{"service named", logger, "", resource("Allow", `{"Service":"logging.s3.amazonaws.com"}`), "", "", yes},
-		{"another service named", logger, "", resource("Allow", `{"Service":"other.amazonaws.com"}`), "", "", no},
-		{"service and everybody", logger, "", resource("Allow", `"*"`), "", "", yes},
-		{"user and a service's grant", alice, "", resource("Allow", `{"Service":"logging.s3.amazonaws.com"}`), "", "", no},
+	principals := map[string]policy.Principal{
+		"root": root, "alice": alice, "session": role, "other-root": otherRoot, "bob": bob, "service": logger,
+		"anonymous": nobody,
 	}
-	for _, row := range rows {
-		t.Run(row.name, func(t *testing.T) {
-			var d policy.Documents
-			if row.identity != "" {
-				d.Identity = []*policy.Document{parse(t, policy.Identity, row.identity)}
-			}
-			if row.resource != "" {
-				d.Resource = parse(t, policy.Resource, row.resource)
-			}
-			if row.boundary != "" {
-				d.Boundary = parse(t, policy.Identity, row.boundary)
-			}
-			if row.session != "" {
-				d.Session = []*policy.Document{parse(t, policy.Identity, row.session)}
-			}
-			r := policy.Request{Principal: row.who, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", ResourceAccount: owner}
-			if got := policy.Decide(&r, &d); got != row.want {
-				t.Errorf("got %v, want %v", got, row.want)
-			}
-		})
+	decisions := map[policy.Decision]string{
+		policy.Allowed: "allowed", policy.ImplicitDeny: "implicit deny", policy.ExplicitDeny: "explicit deny",
 	}
+	datadriven.RunTest(t, "testdata/decide", func(t *testing.T, td *datadriven.TestData) string {
+		if td.Cmd != "decide" {
+			td.Fatalf(t, "unknown command %q", td.Cmd)
+		}
+		var name string
+		td.ScanArgs(t, "as", &name)
+		principal, ok := principals[name]
+		if !ok {
+			td.Fatalf(t, "unknown principal %q", name)
+		}
+		var d policy.Documents
+		for line := range strings.Lines(td.Input) {
+			kind, statement, _ := strings.Cut(line, " ")
+			text := `{"Version":"2012-10-17","Statement":[` + statement + `]}`
+			switch kind {
+			case "identity":
+				d.Identity = append(d.Identity, parse(t, policy.Identity, text))
+			case "resource":
+				d.Resource = parse(t, policy.Resource, text)
+			case "boundary":
+				d.Boundary = parse(t, policy.Identity, text)
+			case "session":
+				d.Session = append(d.Session, parse(t, policy.Identity, text))
+			default:
+				td.Fatalf(t, "unknown kind of policy %q", kind)
+			}
+		}
+		r := policy.Request{
+			Principal: principal, Action: "s3:GetObject", Resource: "arn:aws:s3:::b/k", ResourceAccount: owner,
+		}
+		return decisions[policy.Decide(&r, &d)]
+	})
 }
 
 // TestParseRefuses checks that an invalid policy is refused at parse time, before it can be stored.
