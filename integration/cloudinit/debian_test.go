@@ -19,16 +19,16 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// packages of the guest, besides what every Debian has. The kernel is not among them: the guest boots that of the tiny
-// image, which is Debian's cloud kernel, and saves a minute of making an initrd.
-// python3-cffi-backend is named because debootstrap does not see that others need it under another name.
+// packages are the guest's packages besides Debian's base system. They include no kernel: the guest boots the kernel of
+// the tiny image, which is Debian's cloud kernel, and that saves a minute of building an initrd. python3-cffi-backend
+// is listed because debootstrap does not see that other packages depend on it under another name.
 const packages = "systemd-sysv,udev,dbus,ifupdown,isc-dhcp-client,iproute2,cloud-init,python3-cffi-backend,openssh-server"
 
-// version of the image's recipe: another one makes another image.
+// version identifies the image's recipe. Changing it causes the image to be built again.
 const version = "2"
 
-// bootTimeout is how long the guest may take: 80 s on a quiet machine without KVM, several times that on one that runs
-// all other tests too.
+// bootTimeout is how long the guest may take: 80 s on an idle host without KVM, and several times that while all other
+// tests run too.
 const bootTimeout = 8 * time.Minute
 
 const (
@@ -132,7 +132,7 @@ func TestUnmodifiedCloudInitConfiguresDebian(t *testing.T) {
 	}
 }
 
-// script is the user data. It tells what cloud-init knows at the console.
+// script is the user data. It prints what cloud-init knows to the console.
 const script = `#!/bin/sh
 {
 	echo "RESULT cloud=$(cat /run/cloud-init/cloud-id)"
@@ -148,8 +148,8 @@ const script = `#!/bin/sh
 } >/dev/console 2>&1
 `
 
-// debian makes the guest's disk, or finds that of an earlier run: a small first partition, for the initrd of the tiny image
-// takes the second for the root file system, and Debian on that.
+// debian builds the guest's disk, or finds the disk of an earlier run. The disk has a small first partition and Debian
+// on the second, which the initrd of the tiny image mounts as the root file system.
 func debian(ctx context.Context, dir, packages string) (string, error) {
 	disk := filepath.Join(dir, "debian-"+version+".raw")
 	if _, err := os.Stat(disk); err == nil {
@@ -176,14 +176,14 @@ func debian(ctx context.Context, dir, packages string) (string, error) {
 			return "", err
 		}
 	}
-	// Each machine makes its own; and a name from the host is none of the guest's.
+	// Each guest creates its own version of these files; the host's values must not leak into the guest.
 	for _, own := range []string{"etc/machine-id", "etc/hostname", "etc/resolv.conf"} {
 		if err := os.Remove(filepath.Join(root, own)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return "", err
 		}
 	}
-	// Empty: to be made at each boot. Without the file systemd would enable all it has, and wait two minutes for a network
-	// that cloud-init gave to ifupdown.
+	// An empty file makes systemd generate the id at each boot. Without the file, systemd would enable all its units,
+	// and wait two minutes for a network that cloud-init has given to ifupdown.
 	if err := os.WriteFile(filepath.Join(root, "etc/machine-id"), nil, 0o444); err != nil {
 		return "", err
 	}
@@ -214,7 +214,7 @@ func debian(ctx context.Context, dir, packages string) (string, error) {
 	return disk, os.Rename(raw, disk)
 }
 
-// codename is the release of this machine, whose kernel the guest boots.
+// codename returns the Debian release of this host, whose kernel the guest boots.
 func codename() (string, error) {
 	b, err := os.ReadFile("/etc/os-release")
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// roleScript is the user data. The AWS CLI is told the endpoint and nothing else. The last call uses the first credentials,
-// which newer ones have replaced by then.
+// roleScript is the user data. The AWS CLI is given only the endpoint. The last call uses the first credentials, which
+// have been replaced by then.
 const roleScript = `#!/bin/sh
 aws="aws --endpoint-url http://%s"
 {

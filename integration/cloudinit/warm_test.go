@@ -28,7 +28,7 @@ const warmScript = `#!/bin/sh
 } >/dev/console 2>&1
 `
 
-// With the two files of docs/warm-guest, Debian can be warmed, and cloud-init makes each copy an instance of its own.
+// With the two files of docs/warm-guest, Debian can be warmed, and cloud-init gives each instance its own identity.
 func TestWarmDebianInstancesAreDistinct(t *testing.T) {
 	disk, commands := filepath.Join(t.TempDir(), "disk"), filepath.Join(t.TempDir(), "commands")
 	for _, err := range []error{

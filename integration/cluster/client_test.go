@@ -23,7 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// Each round has keys of its own in all buckets, which lie in different shards. The first bucket keeps versions.
+// Each round has its own keys in all buckets, which are in different shards. The first bucket keeps versions.
 const (
 	buckets      = 4
 	keysPerRound = 3
@@ -56,7 +56,7 @@ func register() porcupine.Model {
 type history struct {
 	t                                  *testing.T
 	clock, responses, written, unknown atomic.Int64
-	operations                         int // that were judged
+	operations                         int // that were verified
 
 	mu        sync.Mutex
 	byKey     map[string][]porcupine.Operation
@@ -64,7 +64,7 @@ type history struct {
 	instances map[string]string    // client tokens of acknowledged instances, by id
 }
 
-// newHistory makes the buckets.
+// newHistory creates the buckets.
 func newHistory(t *testing.T, m *node) *history {
 	for i := range buckets {
 		m.want(200, wire.Request{Method: "PUT", Path: fmt.Sprint("/bucket", i)})
@@ -90,7 +90,7 @@ func etags(content []byte) (whole, onePart string) {
 	return fmt.Sprintf(`"%x"`, sum), fmt.Sprintf(`"%x-1"`, md5.Sum(sum[:]))
 }
 
-// client sends random requests to one member. It repeats none.
+// client sends random requests to one node. It never retries.
 type client struct {
 	*history
 	http wire.Client
@@ -122,7 +122,7 @@ func (c *client) run(ctx context.Context, round int) {
 	}
 }
 
-// send returns nil if the request has no result. undone says that it is known to have changed nothing.
+// send returns nil if the request has no result. notApplied reports that the request is known to have changed nothing.
 func (c *client) send(r wire.Request) (reply *wire.Reply, notApplied bool) {
 	reply, err := c.http.Do(&r)
 	code := ""
@@ -149,7 +149,7 @@ func (c *client) send(r wire.Request) (reply *wire.Reply, notApplied bool) {
 	return reply, false
 }
 
-// etagOf returns the ETag of the answer to a GET, after comparing it with the body.
+// etagOf returns the ETag of the response to a GET, after comparing it with the body.
 func (h *history) etagOf(path string, r *wire.Reply) string {
 	if r.Status != 200 {
 		return ""

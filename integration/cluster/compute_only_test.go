@@ -19,7 +19,7 @@ func refused(t *testing.T, err error, want string) {
 	}
 }
 
-// A compute-only member answers requests and commands, stores nothing, and outlives all members that it has known at first.
+// A compute-only node serves requests and commands, stores nothing, and outlives all nodes that it knew at first.
 func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	t.Parallel()
 	refused(t, newNode(t).serve("--compute-only"), "give --join too")
@@ -48,7 +48,7 @@ func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	testutil.Must(t, a.serve("--cluster-address", a.ip+":9102"))
 	m.check(14)
 
-	b := m.add() // by its token
+	b := m.add() // with a token from m
 	c, d := b.add(), b.add()
 	m.settle()
 	m.cli("cluster", "drain", a.name)
@@ -58,7 +58,7 @@ func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	_, err = m.CLI("cluster", "recover", "--accept-loss")
 	refused(t, err, "has no records")
 	_, err = b.ClusterWhen(waitTimeout, func(s harness.Cluster) bool { return s.Tolerates == 1 && s.PendingCopies == 0 && s.PendingVotes == 0 })
-	testutil.Must(t, err) // although it is away
+	testutil.Must(t, err) // although the node is unreachable
 	b.Kill()
 	testutil.Must(t, m.Start())
 	m.check(14)

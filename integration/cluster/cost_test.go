@@ -29,7 +29,7 @@ var (
 	bodies  = flag.Int("join.bodies", 100, "percentage of them that are in the ring, with 1,000 bytes; the others have 64 and are in the store")
 )
 
-// load sends n requests by some clients, which are spread over the members.
+// load sends n requests from the given number of clients, which are spread over the nodes.
 func load(b *testing.B, nodes []*node, clients, n int, request func(i int) wire.Request) {
 	var next atomic.Int64
 	var all sync.WaitGroup
@@ -75,9 +75,10 @@ func usage(b *testing.B, nodes []*node) (sum harness.Usage) {
 	return sum
 }
 
-// BenchmarkCost compares the CPU time of three members together with that of a server that is alone. Clients are spread over
-// the members, and sign their bodies as those of "make bench" do. A process with fewer clients wakes more often for each request, so reads are measured in two more ways: with
-// all clients on one member after the other, and spread over three unrelated servers.
+// BenchmarkCost compares the total CPU time of three nodes with that of a single node. Clients are spread over the
+// nodes, and sign their bodies like the clients of "make bench". A process with fewer clients wakes more often per
+// request, so reads are measured in two more ways: with all clients on one node after the other, and spread over three
+// unrelated servers.
 func BenchmarkCost(b *testing.B) {
 	x, y, z := three(b)
 	sides := [][]*node{{alone(b)}, {x, y, z}, {alone(b), alone(b), alone(b)}}
@@ -113,7 +114,7 @@ func BenchmarkCost(b *testing.B) {
 					before := usage(b, counted)
 					load(b, asked, row.clients, n, func(i int) wire.Request { return row.request(round*n + i) })
 					if writes {
-						time.Sleep(100 * time.Millisecond) // for the third copy
+						time.Sleep(100 * time.Millisecond) // for the third replica
 					}
 					took[name] = append(took[name], (usage(b, counted).CPU-before.CPU)/time.Duration(n))
 				}
@@ -147,8 +148,8 @@ func contentOf(i int, all []byte) []byte {
 	return all[:64]
 }
 
-// foreground returns the times of requests until during returns. One client that pauses, and so leaves the cores idle, takes
-// turns with twelve that do not. Every tenth request replaces an object.
+// foreground returns the latencies of requests until during returns. One client that pauses, and so leaves the cores
+// idle, alternates with twelve clients that do not. Every tenth request replaces an object.
 func foreground(b *testing.B, nodes []*node, content []byte, during func()) map[string][]time.Duration {
 	var done atomic.Bool
 	var mu sync.Mutex
@@ -193,7 +194,7 @@ func foreground(b *testing.B, nodes []*node, content []byte, during func()) map[
 	return took
 }
 
-// BenchmarkJoin uses objects before and while a fourth member joins and gets its share. No request may fail.
+// BenchmarkJoin uses objects before and while a fourth node joins and gets its share. No request may fail.
 func BenchmarkJoin(b *testing.B) {
 	b.Setenv("AUREOLE_INLINE_LIMIT", "512")
 	x, y, z := three(b)
@@ -204,7 +205,7 @@ func BenchmarkJoin(b *testing.B) {
 		return wire.Request{Method: "PUT", Path: fmt.Sprint("/data/", i), Body: contentOf(i, content)}
 	}))
 	b.Logf("filled after %v", b.Elapsed())
-	time.Sleep(3 * time.Second) // until the figures of all devices are new
+	time.Sleep(3 * time.Second) // until the statistics of all devices are up to date
 	b.Logf("before the join: %+v", x.settle().Nodes)
 	copied := func() (sum float64) {
 		for _, m := range old {

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// One machine loses its three disks one after the other while it is written to, beginning with the first, and gets a new one
-// each time. No request is repeated.
+// Under writes, one node loses its three disks one after the other, beginning with the first, and gets a new disk each
+// time. No request is retried.
 func TestNodeSurvivesLosingEachDisk(t *testing.T) {
 	m := &node{t: t, Server: harness.Start(t, harness.Options{Devices: 3, Args: []string{"--default-encryption", "AES256"}})}
 	m.fill(0, 14)

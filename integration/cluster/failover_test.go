@@ -16,8 +16,8 @@ import (
 
 var kills = flag.Int("faults.kills", 1, "nodes that TestFailover kills")
 
-// TestFailover kills the leader of the control shard, which every request needs, and of a third of the others. It logs how
-// long the next read and the next write take.
+// TestFailover kills the node that leads the control shard, which every request needs, and a third of the other shards.
+// It logs how long the next read and the next write take.
 func TestFailover(t *testing.T) {
 	a, b, c := three(t)
 	a.fill(0, 1)

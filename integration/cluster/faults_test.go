@@ -31,7 +31,7 @@ var (
 	previous  = flag.String("upgrade.from", "", "binary of the version with which TestUpgrade begins; if empty, what setup.sh has built")
 )
 
-// A fault strikes all[0], or all. It calls last while it lasts.
+// A fault affects all[0], or all nodes. It calls last while the fault is in effect.
 type fault struct {
 	name string
 	run  func(t *testing.T, all []*node, last func())
@@ -108,8 +108,8 @@ func heal(all []*node) { split(all, nil) }
 type nemesis struct {
 	*rand.Rand
 	t        *testing.T
-	kinds    []fault // of the rounds
-	beside   []fault // that overlap with those
+	kinds    []fault // the main faults of the rounds
+	beside   []fault // faults that overlap with the main faults
 	injected map[string]int
 }
 
@@ -153,13 +153,13 @@ func (n *nemesis) round(round int, all []*node) {
 		n.sleep(0, 400*time.Millisecond)
 		n.strike(n.beside[n.IntN(len(n.beside))], slices.Clone(all), func() { n.sleep(300*time.Millisecond, 1300*time.Millisecond) })
 	}
-	other() // so that f meets members that are behind
+	other() // so that f hits nodes that are behind
 	n.strike(f, all, other)
 	other()
 }
 
-// TestFaults runs clients on all members under one fault after the other. Every key must be linearizable, listings
-// included, every acknowledged version must be there in the end, and the only error that a fault may cause is 503.
+// TestFaults runs clients on all nodes under one fault after the other. Every key must be linearizable, listings
+// included, every acknowledged version must exist in the end, and the only error that a fault may cause is 503.
 func TestFaults(t *testing.T) {
 	if *more {
 		useShiftedClocks(t)
@@ -181,7 +181,7 @@ func runHistory(t *testing.T, n *nemesis) {
 		image = a.importImage()
 	}
 	h, all := newHistory(t, a), []*node{a, b, c}
-	computeOnly := a.add("--compute-only") // no fault strikes it, but all strike the nodes that it uses
+	computeOnly := a.add("--compute-only") // faults do not hit this node, but they hit the nodes that it uses
 	var clients sync.WaitGroup
 	defer clients.Wait()
 	for round := 0; round < *rounds && !t.Failed(); round++ {
@@ -210,7 +210,7 @@ func runHistory(t *testing.T, n *nemesis) {
 		jumpClocks(all)
 		completeAfter(t, all[0], all[1])
 	}
-	all[0].Kill() // so it is not enough that one member has everything
+	all[0].Kill() // so it is not enough that one node has everything
 	h.verify(all[1])
 	if *more {
 		h.verifyInstances(all[1])
@@ -222,8 +222,8 @@ func runHistory(t *testing.T, n *nemesis) {
 	}
 }
 
-// TestUpgrade restarts one member after the other with this version, and then one with the version before, under clients on
-// the other two. So each pair of versions has to elect leaders and to commit.
+// TestUpgrade restarts one node after the other with this version, and then one node with the previous version, while
+// clients use the other two. So each mix of versions has to elect leaders and to commit.
 func TestUpgrade(t *testing.T) {
 	const binary = "AUREOLE_TEST_BINARY"
 	this := os.Getenv(binary)

@@ -23,7 +23,7 @@ import (
 
 var more = flag.Bool("faults.more", false, "add instances, clocks, slow disks and older copies to TestFaults; needs amd64 and strace")
 
-// useShiftedClocks makes the test's servers those of a binary with testdata/clock.
+// useShiftedClocks makes the test's servers run a binary that is built with testdata/clock.
 func useShiftedClocks(t *testing.T) {
 	root, err := harness.Root()
 	testutil.Must(t, err)
@@ -36,7 +36,7 @@ func useShiftedClocks(t *testing.T) {
 	t.Setenv("AUREOLE_TEST_BINARY", dir+"/aureole")
 }
 
-// jumpClocks sets the clocks as far apart as signatures allow. They stay so.
+// jumpClocks sets the clocks as far apart as signatures allow, and leaves them so.
 func jumpClocks(all []*node) {
 	for i, m := range all {
 		m.clocks.Wall = []int64{600, -600, 0}[i] + rand.Int64N(100)
@@ -83,7 +83,7 @@ func moreFaults() []fault {
 	}
 }
 
-// suspend stops a member and its monotonic clock. When it goes on, its wall clock is set back by some seconds.
+// suspend stops a node and its monotonic clock. When the node resumes, its wall clock is set back by some seconds.
 func suspend(back int64) func(*testing.T, []*node, func()) {
 	return func(t *testing.T, all []*node, _ func()) {
 		testutil.Must(t, all[0].Signal(syscall.SIGSTOP))
@@ -108,7 +108,8 @@ func slowSyncs(by time.Duration) func(*testing.T, []*node, func()) {
 	}
 }
 
-// completeAfter replaces an object from a member whose clock is ahead by a conditional upload through another.
+// completeAfter writes an object through a node whose clock is ahead, and replaces it by a conditional upload through
+// another node.
 func completeAfter(t *testing.T, ahead, behind *node) {
 	path := fmt.Sprint("/bucket1/clock", time.Now().UnixNano())
 	etag := ahead.want(200, wire.Request{Method: "PUT", Path: path}).Header.Get("ETag")
@@ -147,7 +148,7 @@ type instance struct {
 	Address string `xml:"privateIpAddress"`
 }
 
-// launch launches instances by the client tokens that the clients of the other members use, too.
+// launch launches instances with client tokens that the clients of the other nodes use too.
 func (h *history) launch(ctx context.Context, to wire.Target, image string, round int) {
 	for n := 0; ctx.Err() == nil; n++ {
 		time.Sleep(450 * time.Millisecond)

@@ -35,20 +35,20 @@ func (m *node) refuses(text string, args ...string) {
 	wantError(m.t, err, text)
 }
 
-// removeLost removes a member that was killed, as soon as m has noticed that.
+// removeLost removes a node that was killed, as soon as m has noticed that.
 func (m *node) removeLost(lost *node) { m.remove("--force", lost.name) }
 
 func (m *node) remove(args ...string) {
 	testutil.EventuallySucceeds(m.t, "remove", func() error {
 		out, err := m.CLI(append([]string{"cluster", "remove"}, args...)...)
-		if strings.Contains(out, "there is no node") { // an attempt with an unknown outcome has done it
+		if strings.Contains(out, "there is no node") { // an earlier attempt with an unknown outcome has removed it
 			return nil
 		}
 		return err
 	})
 }
 
-// In the end no machine is left that has seen the first objects being written.
+// In the end, none of the nodes on which the first objects were written is left.
 func TestGrowAndReplaceEveryNode(t *testing.T) {
 	a := alone(t, "--default-encryption", "AES256")
 	a.fill(0, 30)
@@ -76,7 +76,7 @@ func TestGrowAndReplaceEveryNode(t *testing.T) {
 	a.Kill()
 	b.check(n)
 	c.fill(n, n+7)
-	d := c.add() // while a is away
+	d := c.add() // while a is unreachable
 	b.removeLost(a)
 	b.settle()
 	wantError(t, a.Start(), "was removed")
@@ -136,7 +136,7 @@ func TestRecoverTheSurvivorOfTwo(t *testing.T) {
 	c.check(28)
 }
 
-// Only a and b have the last objects, and c has heard nothing of b since its folder was copied.
+// Only a and b have the last objects, and c has heard nothing from b since b's data directory was copied.
 func TestNodeWithOutdatedDirectoryElectsNobody(t *testing.T) {
 	t.Parallel()
 	a, b, c := three(t)
@@ -233,7 +233,7 @@ func TestAnyNodeServesCurrentState(t *testing.T) {
 			})
 			testutil.Must(t, err)
 		}
-		each(6) // a request that was repeated may have left more
+		each(6) // a retried request may have left more blobs
 		for n := range 14 {
 			c.want(204, wire.Request{Method: "DELETE", Path: fmt.Sprint("/data/", n)})
 		}
@@ -249,8 +249,8 @@ func (m *node) aws(args ...string) string {
 	return strings.TrimSpace(harness.Run(m.t, harness.Command{Path: harness.Tool(m.t, "aws1"), Env: env, Args: args, Timeout: time.Hour}))
 }
 
-// The AWS CLI copies files in through one member and out through another, while the third is killed and comes back. An
-// instance that was launched through a member without a hypervisor keeps running.
+// The AWS CLI uploads files through one node and downloads them through another, while the third node is killed and
+// restarted. An instance that was launched through a node without a hypervisor keeps running.
 func TestCLISyncSurvivesANodeKill(t *testing.T) {
 	a := alone(t, "--hypervisor", "test")
 	b, c := a.add(), a.add()
@@ -290,7 +290,7 @@ func TestCLISyncSurvivesANodeKill(t *testing.T) {
 	t.Logf("%d files, %d kills", *files, kills)
 }
 
-// The member that is backed up has no body at all, another is away, and objects are being replaced.
+// The node that is backed up stores no object bodies, another node is unreachable, and objects are being replaced.
 func TestBackupOfOneNodeRestoresTheCluster(t *testing.T) {
 	t.Setenv("AUREOLE_BACKUP_PASSPHRASE", "correct horse battery")
 	a, b, c := three(t, "--default-encryption", "AES256", "--delete-grace", "1s")
@@ -301,7 +301,7 @@ func TestBackupOfOneNodeRestoresTheCluster(t *testing.T) {
 	c.Kill()
 	place := t.TempDir() + "/backup"
 	b.fillDuring(21, func() {
-		testutil.EventuallySucceeds(t, "backup", func() error { // it needs leaders that stay for a moment
+		testutil.EventuallySucceeds(t, "backup", func() error { // a backup needs stable leaders for a moment
 			out, err := d.CLI("backup", place)
 			if t.Log(out); strings.Contains(out, "without the bodies") {
 				t.FailNow()

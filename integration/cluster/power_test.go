@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// cutPower ends members at one moment, and drops all that they have not synced.
+// cutPower kills nodes at the same moment, and drops all data that they have not synced.
 func cutPower(t *testing.T, nodes []*node) {
 	const shutdown, withoutFlush = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH
 	for _, m := range nodes {
@@ -40,7 +40,7 @@ func powerFaults() []fault {
 	of := func(n int) func(*testing.T, []*node, func()) {
 		return func(t *testing.T, all []*node, last func()) {
 			cutPower(t, all[:n])
-			for _, m := range all[1:n] { // they must have everything without the first
+			for _, m := range all[1:n] { // these nodes must have everything without the first
 				testutil.Must(t, m.Launch())
 			}
 			last()
@@ -50,7 +50,7 @@ func powerFaults() []fault {
 	return []fault{{"power cut of one", of(1)}, {"power cut of two", of(2)}, {"power cut of all", of(3)}}
 }
 
-// fillDisk leaves the member about 500 KiB.
+// fillDisk leaves the node about 500 KiB of free space.
 func (m *node) fillDisk() (free func()) {
 	if *power {
 		sh(m.t, `fallocate -l $(($(df --output=avail "$1" | tail -1) - 500))k "$1/filler" || test -s "$1/filler"`, m.disk)

@@ -21,7 +21,7 @@ import (
 
 const waitTimeout = 3 * time.Minute
 
-// TestMain runs the tests again in new namespaces, with a bridge for the members.
+// TestMain runs the tests again in new namespaces, with a bridge for the nodes.
 func TestMain(m *testing.M) {
 	const inside = "CLUSTER_TEST_INSIDE"
 	if os.Getenv(inside) != "" {
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	bin, err := harness.Build()
 	if err == nil {
 		cmd := exec.Command("sh", append([]string{"-ec", `mkdir -p /run/netns; mount -t tmpfs none /run/netns; ip link set lo up
-			ip link add members address 02:00:00:00:00:01 type bridge; ip address add 10.9.0.1/16 dev members; ip link set members up
+			ip link add nodes address 02:00:00:00:00:01 type bridge; ip address add 10.9.0.1/16 dev nodes; ip link set nodes up
 			exec "$0" "$@"`}, os.Args...)...)
 		cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), inside+"=1", "AUREOLE_TEST_BINARY="+bin, "NO_PROXY=*"), os.Stdout, os.Stderr
 		cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
@@ -42,9 +42,9 @@ func TestMain(m *testing.M) {
 	}
 }
 
-var machines atomic.Int32
+var nodeCount atomic.Int32
 
-// node is a server on a machine of its own.
+// node is a server with its own network namespace and file system.
 type node struct {
 	*harness.Server
 	t              testing.TB
@@ -61,11 +61,11 @@ func sh(t testing.TB, script string, args ...string) {
 	}
 }
 
-// newNode returns a member that is not started yet.
+// newNode returns a node that is not started yet.
 func newNode(t testing.TB, args ...string) *node {
-	n, dir := machines.Add(1), t.TempDir()
+	n, dir := nodeCount.Add(1), t.TempDir()
 	m := &node{t: t, name: fmt.Sprint("m", n), ip: fmt.Sprintf("10.9.%d.%d", 1+n/200, 1+n%200), disk: dir + "/data1"}
-	sh(t, `ip netns add $1; ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master members up
+	sh(t, `ip netns add $1; ip link add $1 type veth peer name eth0 netns $1; ip link set $1 master nodes up
 		ip -n $1 address add $2/16 dev eth0; ip -n $1 link set eth0 up; ip -n $1 link set lo up
 		mkdir "$3"; mount -t tmpfs -o size=16g none "$3"`, m.name, m.ip, m.disk)
 	m.opts = harness.Options{
@@ -108,7 +108,7 @@ func (m *node) token() string {
 	return token
 }
 
-// add starts a new member of the cluster of m.
+// add starts a new node in the cluster of m.
 func (m *node) add(args ...string) *node {
 	o := newNode(m.t, args...)
 	testutil.Must(m.t, o.serve("--join", m.token()))
@@ -142,7 +142,7 @@ func (m *node) cli(args ...string) string {
 	return out
 }
 
-// dropPacketsFrom drops the packets that m gets from others, instead of those that it has dropped before. Clients still reach it.
+// dropPacketsFrom makes m drop the packets from others, and no longer those of earlier calls. Clients still reach m.
 func (m *node) dropPacketsFrom(others ...*node) {
 	if !m.deaf && len(others) == 0 {
 		return
@@ -159,7 +159,7 @@ func (m *node) target() wire.Target {
 	return wire.Target{Endpoint: m.Endpoint, Access: m.AccessKey, Secret: m.SecretKey, Region: m.Region}
 }
 
-// do sends a request like an SDK: again after 503 or no answer.
+// do sends a request like an SDK: it retries after 503 or if there is no response.
 func do(t testing.TB, to wire.Target, r wire.Request) (reply *wire.Reply) {
 	t.Helper()
 	testutil.EventuallySucceeds(t, r.Method+" "+r.Path, func() (err error) {
@@ -181,7 +181,7 @@ func (m *node) want(status int, r wire.Request) *wire.Reply {
 	return reply
 }
 
-// body returns the content of an object: one in the store, a small blob, or a streamed one.
+// body returns the content of an object, whose size makes it inline in the store, a small blob, or a streamed blob.
 func body(n int) []byte {
 	return harness.Bytes(uint64(n), []int{100, 3000, 70_000, 40, 600_000, 900, 90_000}[n%7])
 }
@@ -215,7 +215,7 @@ func (m *node) setClocks() {
 
 var power = flag.Bool("faults.power", false, "give nodes ext4 on loop devices, and add power cuts to TestFaults")
 
-// format puts ext4 over the member's tmpfs, which holds its image.
+// format mounts ext4 over the node's tmpfs, which holds the image of the file system.
 func (m *node) format() {
 	sh(m.t, `mkfs.ext4 -q -m 0 -N 4096 -J size=16 -E lazy_journal_init "$1/image" 4g`, m.disk)
 	m.mount()

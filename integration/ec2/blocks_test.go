@@ -42,7 +42,7 @@ func blockOf(id *string, index int32, fill byte) *ebs.PutSnapshotBlockInput {
 		Checksum: checksum(data), ChecksumAlgorithm: "SHA256"}
 }
 
-// write makes a snapshot whose blocks are each filled with one byte.
+// write creates a snapshot in which each given block is filled with one byte value.
 func (d direct) write(t *testing.T, in ebs.StartSnapshotInput, blocks map[int32]byte) *string {
 	t.Helper()
 	in.VolumeSize = aws.Int64(1)
@@ -85,7 +85,7 @@ func (d direct) read(t *testing.T, id *string) map[int32]byte {
 
 func errorOf[T any](_ T, err error) error { return err }
 
-// Blocks go in and come out again: after a kill, by way of a volume, and from a backup.
+// Blocks that were written can be read back: after a kill of the server, through a volume, and from a backup.
 func TestEBSDirectAPIsReturnWrittenBlocks(t *testing.T) {
 	c, ctx := start(t, "libvirt"), t.Context()
 	d := directOf(c.Server, c.AccessKey, c.SecretKey)

@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// daemons are a libvirtd and a virtlogd of a test's own, which it may take away: those of the machine belong to all tests.
-// Their folders lie over the machine's in a mount namespace, so the daemons know nothing of it and need no settings.
+// daemons are a private libvirtd and virtlogd that a test may stop; the system's daemons are shared by all tests. Their
+// directories are mounted over the system's in a mount namespace, so the daemons need no special settings.
 type daemons struct {
 	dir      string
 	libvirtd *exec.Cmd
@@ -24,7 +24,7 @@ type daemons struct {
 
 func newDaemons(t *testing.T) *daemons {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "lv") // the name of a socket is short
+	dir, err := os.MkdirTemp("", "lv") // the path of a socket must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,7 +50,7 @@ func newDaemons(t *testing.T) *daemons {
 // socket is where libvirtd listens when it is up.
 func (d *daemons) socket() string { return filepath.Join(d.dir, "run", "libvirt-sock") }
 
-// uri is how virsh reaches it.
+// uri is the URI by which virsh reaches libvirtd.
 func (d *daemons) uri() string { return "qemu+unix:///system?socket=" + d.socket() }
 
 // run runs a daemon in the namespace.
@@ -72,20 +72,20 @@ mount --bind $0/log /var/log/libvirt && exec "$@"`
 	return cmd
 }
 
-// up starts libvirtd and returns when it answers.
+// up starts libvirtd and waits until it responds.
 func (d *daemons) up(t *testing.T) {
 	t.Helper()
 	d.libvirtd = d.run(t, "libvirtd", "-p", "/run/libvirt/libvirtd.pid")
 	d.wait(t, func() bool { return exec.Command("virsh", "-c", d.uri(), "version").Run() == nil })
 }
 
-// down ends libvirtd. The guests run on.
+// down stops libvirtd with a signal. The guests keep running.
 func (d *daemons) down(t *testing.T, sig syscall.Signal) {
 	t.Helper()
 	if err := d.libvirtd.Process.Signal(sig); err != nil {
 		t.Fatal(err)
 	}
-	_ = d.libvirtd.Wait() // how it ended was asked for
+	_ = d.libvirtd.Wait() // the signal makes Wait return an error
 	d.libvirtd = nil
 }
 
@@ -98,12 +98,12 @@ func (d *daemons) wait(t *testing.T, ready func() bool) {
 	}
 }
 
-// off tells whether libvirtd knows that a machine does not run.
+// off reports whether libvirtd knows that a VM is not running.
 func (d *daemons) off(id string) bool {
 	return !contains(list("virsh", "-c", d.uri(), "list", "--name"), id)
 }
 
-// guest is the process of a machine.
+// guest returns the process id of a VM.
 func (d *daemons) guest(t *testing.T, id string) int {
 	t.Helper()
 	pid, err := readPID(filepath.Join(d.dir, "run", "qemu", id+".pid"))
@@ -121,7 +121,7 @@ func readPID(name string) (int, error) {
 	return strconv.Atoi(strings.TrimSpace(string(text)))
 }
 
-// end ends the daemons and every guest that a failed test left.
+// end stops the daemons and every guest that a failed test has left.
 func (d *daemons) end(t *testing.T) {
 	for _, cmd := range []*exec.Cmd{d.libvirtd, d.virtlogd} {
 		if cmd != nil {

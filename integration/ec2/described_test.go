@@ -13,8 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// What a server says of instances after each change of whatever shows in that is what it says when it is started anew, which is
-// made from the store alone. Between changes it says the same again and again.
+// After each change that affects how instances are described, the server's description equals that of a restarted
+// server, which builds it from the store alone. Between changes, repeated calls return the same description.
 func TestDescriptionsFollowChanges(t *testing.T) {
 	c := start(t, "test")
 	c.emptyImage(t)

@@ -44,7 +44,7 @@ func (c *cloud) stored(t *testing.T) (u usage) {
 	return u
 }
 
-// diskLife is one life of a volume. In round n the server is killed at stage n of each action.
+// diskLife is one life cycle of a volume. In round n the server is killed at stage n of each action.
 type diskLife struct {
 	*testVM
 	t       *testing.T
@@ -54,11 +54,11 @@ type diskLife struct {
 
 const (
 	mostStages = 7
-	lifeBlocks = 40 // more than one commit stores
+	lifeBlocks = 40 // more blocks than one commit stores
 )
 
-// The server is killed at every stage of what can happen to a volume and its snapshots. Each action is completed after the
-// restart, every byte is as the guest wrote it, and no file, export, key or chunk is left.
+// The server is killed at every stage of every action on a volume and its snapshots. Each action completes after the
+// restart, every byte is as the guest wrote it, and no file, export, key or chunk is leaked.
 func TestVolumeActionsSurviveServerKills(t *testing.T) {
 	libvirt := newIntercept(t)
 	m := guests(t, "--libvirt-socket", libvirt.socket).launchVM(t)
@@ -124,7 +124,7 @@ func (m *testVM) xml(flags ...string) string {
 
 var acknowledged = stage{name: "acknowledged"}
 
-// moments returns the stages of a call to libvirt, and then more.
+// moments returns the stages of a call to libvirt, followed by the stages in more.
 func moments(name string, proc uint32, more ...stage) []stage {
 	return append([]stage{
 		{name: "during " + name, proc: proc, when: during}, {name: "before " + name, proc: proc, when: before}, {name: "after " + name, proc: proc, when: after},
@@ -152,8 +152,8 @@ func (l *diskLife) awaitChunks(n int64) {
 
 func once(o *ec2.Options) { o.Retryer = aws.NopRetryer{} }
 
-// kill sends a request, kills the server at the stage of this round, if there is one, and starts it again. The answer may be
-// lost, but every stage comes after the commit of the request.
+// kill sends a request, kills the server at the stage of this round, if there is one, and restarts the server. The
+// response may be lost, but every stage comes after the commit of the request.
 func (l *diskLife) kill(action string, request func() error, stages ...stage) {
 	t := l.t
 	t.Helper()

@@ -25,7 +25,8 @@ var (
 	idleFor = flag.Duration("disk.idle", 10*time.Second, "how long it measures each load on an idle volume")
 )
 
-// TestDiskSpeed prints the figures of docs/ec2-volumes.md beside their targets. It does not fail for them.
+// TestDiskSpeed prints the figures of docs/ec2-volumes.md beside their targets. Missing a target does not fail the
+// test.
 func TestDiskSpeed(t *testing.T) {
 	m, program := guests(t).launchVM(t), filepath.Join(t.TempDir(), "diskload")
 	testutil.MustGet(exec.Command("env", "CGO_ENABLED=0", "go", "build", "-ldflags=-s", "-o", program, "./testdata/diskload").Output())(t)
@@ -114,7 +115,7 @@ func (m *testVM) stalls(t *testing.T, v string) {
 	t.Logf("longest write during CreateSnapshot, of %d: p50 %v, p99 %v (want 100ms)", len(all), all[len(all)/2], all[(len(all)*99-1)/100])
 }
 
-// TestManyVolumesAttachToOneGuest prints how long a running guest takes to get as many volumes as it can have.
+// TestManyVolumesAttachToOneGuest prints how long it takes to attach the maximum number of volumes to a running guest.
 func TestManyVolumesAttachToOneGuest(t *testing.T) {
 	m, began := &testVM{cloud: guests(t), between: func() {}}, time.Now()
 	m.key, m.group = m.keyAndGroup(t, "disks")

@@ -44,7 +44,8 @@ func (m *testVM) grow(t *testing.T, in ec2.ModifyVolumeInput) {
 	m.awaitModified(t, *in.VolumeId)
 }
 
-// chain takes a volume through all that can happen to it, with snapshots in between, and checks that each restores its instant.
+// chain takes a volume through every action, with snapshots in between, and checks that each snapshot restores its
+// point in time.
 func (m *testVM) chain(t *testing.T, encrypted bool) {
 	ctx := t.Context()
 	v := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(1), Encrypted: &encrypted})
@@ -62,10 +63,10 @@ func (m *testVM) chain(t *testing.T, encrypted bool) {
 	m.do(t, "blkdiscard -l 524288 "+node(v))
 	lastSum := m.writeRandom(t, v, 20)
 	m.awaitSnapshot(t, live)
-	m.noLeaks(t) // the layers are merged under the guest
+	m.noLeaks(t) // the layers are merged while the guest uses the volume
 	m.detach(t, v)
 	m.awaitSnapshot(t, m.snapshot(t, v))
-	m.noLeaks(t) // and without it
+	m.noLeaks(t) // and also without the guest
 	m.grow(t, ec2.ModifyVolumeInput{VolumeId: &v, Size: aws.Int32(5)})
 	m.attach(t, v, "/dev/sdf")
 	m.awaitOutput(t, "blockdev --getsize64 "+node(v), fmt.Sprint(5<<30))
@@ -106,10 +107,11 @@ func (m *testVM) noKey(t *testing.T, v string) {
 
 var diskRounds = flag.Int("disk.rounds", 1, "how often TestSnapshotsRestoreTheirPointInTime goes through a volume's life with kills")
 
-// Snapshots hold what their volume held when they were asked for, whatever happens to it, to other snapshots and to the server.
+// A snapshot holds what its volume held at the time of the request, whatever happens later to the volume, to other
+// snapshots and to the server.
 func TestSnapshotsRestoreTheirPointInTime(t *testing.T) {
 	m := guests(t).launchVM(t)
-	m.chain(t, true) // first, while no plain volume has had the marker
+	m.chain(t, true) // first, before any unencrypted volume has contained the marker
 	m.between = func() {
 		time.Sleep(rand.N(time.Millisecond << rand.N(9)))
 		m.Kill()
@@ -122,13 +124,14 @@ func TestSnapshotsRestoreTheirPointInTime(t *testing.T) {
 	}
 }
 
-// An image has what the guest had written, also what was still in its cache. It outlives the image that it came from, and the
-// host's folder.
+// An image contains what the guest had written, including data that was still in the guest's cache. The image outlives
+// its source image and the host's directory.
 func TestCreateImage(t *testing.T) {
 	m, ctx := guests(t).launchVM(t), t.Context()
 	v := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(1)})
 
-	// Two file systems under load: each number is written to the root volume after it is durable on the other.
+	// Two file systems are under load: each number is written to the root volume after it is durable on the other
+	// volume.
 	m.do(t, "mkfs.ext4 -q "+node(v)+" && mkdir /data && mount -t ext4 "+node(v)+" /data")
 	m.do(t, "(n=0; until [ -e /tmp/stop ]; do n=$((n+1)); for f in /data/log /root/log; do echo $n >>$f; sync; done; done) </dev/null >/dev/null 2>&1 &")
 	m.awaitOutput(t, "grep -x 3 /root/log", "3")

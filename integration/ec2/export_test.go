@@ -20,8 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Several disks become an image, which gets a kernel and goes through a bucket, over kills of the server, and has the same
-// blocks in the end. So has an exported disk.
+// Several disks become an image, which gets a kernel and is stored in a bucket and restored, while the server is killed
+// repeatedly. In the end the image has the same blocks. So does an exported disk.
 func TestImagesKeepTheirBlocksThroughBuckets(t *testing.T) {
 	c, ctx, dir := start(t, "off"), t.Context(), t.TempDir()
 	sh := func(script string) string {

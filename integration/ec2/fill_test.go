@@ -28,15 +28,16 @@ func (c *cloud) awaitFilled(t *testing.T, id string) {
 	becomes(t, "the initialization of "+id, "completed", func() string { return c.initialization(t, id) })
 }
 
-// The ways in which a guest can have a volume beside the plain one. They share the guest.
+// Besides plain volumes, a guest can have a volume that is still being filled from its snapshot, and a volume that is
+// attached to several guests. The subtests share one guest.
 func TestLazyFillAndMultiAttach(t *testing.T) {
 	m := guests(t).launchVM(t)
 	t.Run("filling", m.filling)
 	t.Run("multi-attach and force", m.multiAttach)
 }
 
-// A volume is read, written and snapshotted while it is being filled, over a kill of the server and the deletion of its
-// snapshot. Then it needs neither.
+// A volume is read, written and snapshotted while it is being filled, across a kill of the server and the deletion of
+// its snapshot. Once filled, the volume needs neither the server's export nor the snapshot.
 func (m *testVM) filling(t *testing.T) {
 	ctx := t.Context()
 	source := m.plug(t, "/dev/sdf", ec2.CreateVolumeInput{Size: aws.Int32(100)})
@@ -81,7 +82,8 @@ func (m *testVM) filling(t *testing.T) {
 	})
 	check("a volume of its snapshot", m.plug(t, "/dev/sdh", ec2.CreateVolumeInput{SnapshotId: &second}))
 
-	// Without its newest layer a volume would be as of its last snapshot.
+	// A volume that has lost its newest layer must report an error. Otherwise it would silently revert to its last
+	// snapshot.
 	m.detach(t, source)
 	m.Kill()
 	testutil.MustGet(m, os.Remove(filepath.Join(m.Data[0], "machines", "volumes", source+".1.qcow2")))(t)
@@ -89,7 +91,8 @@ func (m *testVM) filling(t *testing.T) {
 	m.awaitVolume(t, source, "error")
 }
 
-// Two guests see each other's writes and the growth of their volume. One of them does not let go of it.
+// Two guests see each other's writes and the growth of their shared volume. One guest does not release the volume, and
+// is detached by force.
 func (m *testVM) multiAttach(t *testing.T) {
 	ctx, other := t.Context(), *m
 	other.launch(t, m.image)
@@ -112,10 +115,10 @@ func (m *testVM) multiAttach(t *testing.T) {
 			t.Errorf("%v, want %s", err, want)
 		}
 	}
-	other.do(t, "echo disable >/sys/firmware/acpi/interrupts/gpe01") // the event of hotplug
+	other.do(t, "echo disable >/sys/firmware/acpi/interrupts/gpe01") // the ACPI event for hotplug
 	testutil.MustGet(m.DetachVolume(ctx, &ec2.DetachVolumeInput{VolumeId: &v, InstanceId: &other.id, Force: aws.Bool(true)}))(t)
 	becomes(t, "the attachments", "1", func() string { return fmt.Sprint(len(testutil.MustGet(m.volumes(ctx))(t)[v].Attachments)) })
-	other.do(t, "echo alive | dd of=/root/alive conv=fsync && [ -b "+node(v)+" ]") // it has not noticed, and has its other disk
+	other.do(t, "echo alive | dd of=/root/alive conv=fsync && [ -b "+node(v)+" ]") // the guest has not noticed, and its root disk works
 	m.detach(t, v)
 	snapshot := m.snapshot(t, v)
 	m.awaitSnapshot(t, snapshot)
@@ -125,7 +128,7 @@ func (m *testVM) multiAttach(t *testing.T) {
 	}
 }
 
-// A machine that has nothing to boot fills an encrypted volume and is turned off at once. It never releases a disk.
+// A VM that has nothing to boot fills an encrypted volume and is turned off at once. Such a VM never releases a disk.
 func TestHungGuestNeverReleasesAVolume(t *testing.T) {
 	c, ctx, empty := start(t, "libvirt"), t.Context(), filepath.Join(t.TempDir(), "empty")
 	t.Cleanup(func() { c.clean(t) })

@@ -14,11 +14,12 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// within is how soon a change of a group is in force.
+// within is how soon a change of a security group must take effect.
 const within = time.Second
 
-// What the groups say holds for packets: a port is closed, opens and closes while the guest runs, a group that another names
-// follows its members, a spoofed source gets nowhere, and the metadata service keeps to its options.
+// Security groups apply to packets. A port is closed, then opens and closes while the guest runs. A rule that names
+// another group follows that group's members. Packets with a spoofed source are dropped, and the metadata service obeys
+// its options.
 func TestSecurityGroupsFilterPackets(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "outer")
@@ -67,7 +68,7 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 		t.Errorf("a closed port is reached after %v", within)
 	}
 
-	// B moves into a group that lets members of A's group in.
+	// B moves into a group that admits the members of A's group.
 	bPrivate := aws.ToString(b.PrivateIpAddress)
 	fetch := "wget -q -O - http://" + bPrivate + ":7000/"
 	if got := aShell.try("timeout 2 " + fetch); got != "" {
@@ -99,7 +100,7 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 		t.Errorf("with its own address: %q", got)
 	}
 
-	// A rule that goes lets no new flow in; those that are established go on, as the ssh sessions of this test.
+	// Revoking a rule blocks new flows. Established flows, such as the ssh sessions of this test, continue.
 	ssh := &ec2.RevokeSecurityGroupIngressInput{GroupId: &group, IpPermissions: []types.IpPermission{{
 		IpProtocol: aws.String("tcp"), FromPort: aws.Int32(22), ToPort: aws.Int32(22), IpRanges: []types.IpRange{{CidrIp: aws.String("0.0.0.0/0")}}}}}
 	if _, err := c.RevokeSecurityGroupIngress(t.Context(), ssh); err != nil {
@@ -113,7 +114,7 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 		t.Errorf("an established flow says %q after its rule was revoked", got)
 	}
 
-	// A token is asked for, as the instance demands; with a token all is told.
+	// The instance's options require a token. With a token, the metadata is served.
 	if got := aShell.try("timeout 5 wget -q -O - http://169.254.169.254/latest/meta-data/instance-id"); got != "" {
 		t.Errorf("without a token: %q", got)
 	}
@@ -126,7 +127,8 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 	c.secondHop(t, aShell, a)
 }
 
-// spoofs has A send in other names than its own to B, which counts what arrives: pings of anybody are let in.
+// spoofs makes A send packets with forged source addresses to B, which counts those that arrive. B's group admits pings
+// from anywhere.
 func (c *cloud) spoofs(t *testing.T, a, b *shell, group, target string) {
 	t.Helper()
 	_, err := c.AuthorizeSecurityGroupIngress(t.Context(), &ec2.AuthorizeSecurityGroupIngressInput{GroupId: &group, IpPermissions: []types.IpPermission{{
@@ -154,8 +156,8 @@ func (c *cloud) spoofs(t *testing.T, a, b *shell, group, target string) {
 	ping := "ping -c 3 -W 1 " + target
 	arrived("in its own name", ping, 3)
 	arrived("from another address", "ip addr add 172.31.15.250/32 dev eth0; ping -c 3 -W 1 -I 172.31.15.250 "+target+"; ip addr del 172.31.15.250/32 dev eth0", 0)
-	// The session itself goes over the interface whose address changes, so the script runs on its own. It tells the address it
-	// had then, and knows the next hop without asking, for even the question would be dropped.
+	// The ssh session uses the interface whose address changes, so the script runs in the background. The script prints
+	// the address that it used. It sets the next hop statically, because even the ARP request would be dropped.
 	arrived("from another MAC", `own=$(cat /sys/class/net/eth0/address)
 hop=$(ip route get `+target+` | awk '{for (i = 1; i < NF; i++) if ($i == "via") {print $(i + 1); exit} print $1; exit}')
 router=$(awk -v h=$hop '$1 == h {print $4}' /proc/net/arp)
@@ -169,8 +171,9 @@ until grep -q end /tmp/spoof; do sleep 0.2; done; cat /tmp/spoof; grep -q be:ef 
 	arrived("in its own name again", ping, 3)
 }
 
-// secondHop asks for metadata from behind the guest, as a container does: a network namespace that the guest routes to, with a
-// second address of the instance. The answer with the token does not get that far unless its hop limit lets it.
+// secondHop requests metadata from behind the guest, as a container does: from a network namespace that the guest
+// routes to, with a second address of the instance. The response with the token only gets that far if the hop limit
+// allows it.
 func (c *cloud) secondHop(t *testing.T, sh *shell, i types.Instance) {
 	t.Helper()
 	out, err := c.AssignPrivateIpAddresses(t.Context(), &ec2.AssignPrivateIpAddressesInput{
@@ -212,6 +215,6 @@ func (s *shell) try(command string) string {
 		return err.Error()
 	}
 	defer session.Close()
-	out, _ := session.Output(command) // its status is not the point
+	out, _ := session.Output(command) // the exit status does not matter
 	return strings.TrimSpace(string(out))
 }

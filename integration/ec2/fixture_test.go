@@ -34,17 +34,17 @@ type cloud struct {
 	*ec2.Client
 	prefix string
 	image  string
-	virsh  string // what virsh connects to
-	killed string // the instance that TestInstanceActionsSurviveServerKills works on
+	virsh  string // the URI that virsh connects to
+	killed string // the instance that the kill test works on
 }
 
-// start runs a server; its names on the host and its public addresses are its own.
+// start runs a server with its own name prefix on the host and its own public addresses.
 func start(t *testing.T, hypervisor string, args ...string) *cloud {
 	t.Helper()
 	return startBy(t, nil, hypervisor, args...)
 }
 
-// startBy starts a server by way of a launcher.
+// startBy starts a server through a launcher command.
 func startBy(t *testing.T, launcher []string, hypervisor string, args ...string) *cloud {
 	t.Helper()
 	const letters = "abcdefghijklmnopqrstuvwxyz0123456789"
@@ -64,7 +64,8 @@ func startBy(t *testing.T, launcher []string, hypervisor string, args ...string)
 	return c
 }
 
-// guests is a server with real guests and their image. When the test ends nothing may be left of its instances.
+// guests starts a server with real guests and imports their image. When the test ends, nothing of its instances may be
+// left.
 func guests(t *testing.T, args ...string) *cloud {
 	t.Helper()
 	c := start(t, "libvirt", args...)
@@ -75,8 +76,8 @@ func guests(t *testing.T, args ...string) *cloud {
 	return c
 }
 
-// clean ends what a test left, and sees that nothing stays. When even that fails the host is cleaned by hand: machines outlive
-// tests as they outlive servers.
+// clean terminates what a test has left and checks for leaks. If that fails, it cleans the host directly, because VMs
+// outlive tests just as they outlive servers.
 func (c *cloud) clean(t *testing.T) {
 	if !c.Running() {
 		if err := c.Start(); err != nil {
@@ -95,7 +96,7 @@ func (c *cloud) clean(t *testing.T) {
 	}
 }
 
-// removeFromHost removes from the host all that has this server's names.
+// removeFromHost removes everything with this server's name prefix from the host.
 func (c *cloud) removeFromHost(t *testing.T) {
 	var commands [][]string
 	for _, name := range c.domains() {
@@ -120,7 +121,7 @@ func (c *cloud) removeFromHost(t *testing.T) {
 	}
 }
 
-// tiny brings in the tiny image.
+// tiny imports the tiny image.
 func (c *cloud) tiny() error {
 	cache, err := testutil.Cache()
 	if err != nil {
@@ -131,7 +132,8 @@ func (c *cloud) tiny() error {
 	return err
 }
 
-// run makes instances of the smallest type. They are described once more: the answer of a launch has no public addresses.
+// run launches instances of the smallest type. It describes them again, because the response to a launch has no public
+// addresses.
 func (c *cloud) run(t *testing.T, change func(*ec2.RunInstancesInput)) []types.Instance {
 	t.Helper()
 	in := &ec2.RunInstancesInput{ImageId: aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1)}
@@ -145,7 +147,7 @@ func (c *cloud) run(t *testing.T, change func(*ec2.RunInstancesInput)) []types.I
 	return c.described(t, out.Instances)
 }
 
-// described are instances as they are now, in their order.
+// described returns the current descriptions of instances, in the same order.
 func (c *cloud) described(t *testing.T, launched []types.Instance) []types.Instance {
 	t.Helper()
 	out := make([]types.Instance, len(launched))
@@ -188,7 +190,7 @@ func reasonOf(i types.Instance) string {
 	return aws.ToString(i.StateReason.Code)
 }
 
-// terminateAll terminates what a test left running.
+// terminateAll terminates the instances that a test has left.
 func (c *cloud) terminateAll(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
@@ -219,7 +221,7 @@ func (c *cloud) terminateAll(t *testing.T) {
 	}
 }
 
-// consoleOf is how the console of the instance at an address ends, and what its state is.
+// consoleOf returns the state and the end of the console output of the instance at an address.
 func (c *cloud) consoleOf(t *testing.T, address string) string {
 	out, err := c.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{Filters: []types.Filter{{Name: aws.String("ip-address"), Values: []string{address}}}})
 	if err != nil || len(out.Reservations) == 0 {
@@ -234,16 +236,16 @@ func (c *cloud) consoleOf(t *testing.T, address string) string {
 	return fmt.Sprintf("%s is %s (%s); console: %v\n%s", *i.InstanceId, i.State.Name, reasonOf(i), err, text[max(0, len(text)-2000):])
 }
 
-// shell is a guest that lets a key in.
+// shell is an ssh connection to a guest.
 type shell struct{ client *ssh.Client }
 
-// ssh waits until a guest lets the key in.
+// ssh waits until a guest accepts the key, and returns the connection.
 func (c *cloud) ssh(t *testing.T, address string, key ssh.Signer, limit time.Duration) *shell {
 	t.Helper()
 	deadline := time.Now().Add(limit)
 	conf := &ssh.ClientConfig{
 		User: "root", Auth: []ssh.AuthMethod{ssh.PublicKeys(key)}, HostKeyCallback: ssh.InsecureIgnoreHostKey(), //nolint:gosec // a new guest's key is unknown
-		Timeout: 2 * time.Second, // and the algorithms that the library has by itself, as Terraform and Packer do
+		Timeout: 2 * time.Second, // with the library's default algorithms, as Terraform and Packer use
 	}
 	for {
 		client, err := ssh.Dial("tcp", net.JoinHostPort(address, "22"), conf)
@@ -258,7 +260,7 @@ func (c *cloud) ssh(t *testing.T, address string, key ssh.Signer, limit time.Dur
 	}
 }
 
-// do runs a command in the guest and returns what it said.
+// do runs a command in the guest and returns its output.
 func (s *shell) do(t *testing.T, command string) string {
 	t.Helper()
 	session, err := s.client.NewSession()
@@ -273,7 +275,7 @@ func (s *shell) do(t *testing.T, command string) string {
 	return strings.TrimSpace(string(out))
 }
 
-// code is the error code of an answer.
+// code returns the error code of a response.
 func code(err error) string {
 	var e smithy.APIError
 	if errors.As(err, &e) {

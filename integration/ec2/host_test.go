@@ -15,8 +15,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 )
 
-// From inside of a guest nothing of its host can be reached but what the server serves and the settings name, and no other user of
-// the host reads what belongs to guests, not even what an earlier version let him read.
+// A guest can reach nothing on its host except the server's services and what the settings allow. No other user of the
+// host can read the files of guests, not even files that an earlier version created readable.
 func TestHostIsIsolatedFromGuests(t *testing.T) {
 	listen := func(address string) int {
 		l, err := net.Listen("tcp", address)
@@ -36,7 +36,7 @@ func TestHostIsIsolatedFromGuests(t *testing.T) {
 		}()
 		return l.Addr().(*net.TCPAddr).Port
 	}
-	// An address of the host that is no loopback one, as of its card in a network.
+	// Find an address of the host that is not a loopback address, such as that of its network card.
 	conn, err := net.Dial("udp", "192.0.2.1:9")
 	if err != nil {
 		t.Fatalf("the host has no address in a network: %v", err)
@@ -64,7 +64,7 @@ wait`, lan, closed, bound)); got != "" {
 		t.Errorf("a guest reaches its host:\n%s", got)
 	}
 
-	// Files that an earlier version made are closed when the server starts. The guest runs on.
+	// The server restricts the permissions of an earlier version's files when it starts. The guest keeps running.
 	files := filepath.Join(c.Data[0], "machines")
 	each := func(f func(name string, mode fs.FileMode)) {
 		t.Helper()
@@ -84,7 +84,7 @@ wait`, lan, closed, bound)); got != "" {
 		}
 	}
 	isClosed := func(name string, mode fs.FileMode) {
-		// An access list for the emulator shows as the group's right to read.
+		// An ACL for the emulator shows up as read permission for the group.
 		if shared := strings.Contains(name, "/images/"); mode&0o7 != 0 || mode&0o70 != 0 && !shared {
 			t.Errorf("%s has the mode %v", name, mode)
 		}

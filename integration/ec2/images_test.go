@@ -24,7 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// bucket makes a bucket of some files, and returns its client.
+// bucket creates a bucket that contains the given files, and returns an S3 client.
 func (c *cloud) bucket(t *testing.T, name string, files map[string]string) *s3.Client {
 	t.Helper()
 	cfg, err := config.LoadDefaultConfig(t.Context(), config.WithRegion(c.Region), config.WithBaseEndpoint(c.Endpoint),
@@ -50,7 +50,7 @@ func (c *cloud) bucket(t *testing.T, name string, files map[string]string) *s3.C
 	return cl
 }
 
-// tinyDisk is the disk of the tiny image, with a boot loader of its own.
+// tinyDisk returns the disk of the tiny image, with its own boot loader.
 func (c *cloud) tinyDisk(t *testing.T) string {
 	t.Helper()
 	images, err := c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{ImageIds: []string{c.image}})
@@ -74,8 +74,8 @@ func convert(t *testing.T, from, format string, args ...string) string {
 	return to
 }
 
-// Images come from objects of S3, by RegisterImage and ImportImage, and from files and URLs by the command. Guests boot from
-// what became of them, and what is no disk image is refused with a reason.
+// RegisterImage and ImportImage create images from S3 objects, and the import command creates them from files and URLs.
+// Guests boot from these images. A source that is not a disk image is refused with a reason.
 func TestImportedImagesBoot(t *testing.T) {
 	c := guests(t)
 	raw := c.tinyDisk(t)
@@ -131,7 +131,7 @@ func TestImportedImagesBoot(t *testing.T) {
 		}
 	}
 
-	// What was read is a copy: the objects may go. Nobody else may launch it.
+	// The image is a copy, so the objects can be deleted. No other account may launch the image.
 	if _, err := store.DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: aws.String("disks"), Key: aws.String("tiny.raw")}); err != nil {
 		t.Fatal(err)
 	}
@@ -148,7 +148,7 @@ func TestImportedImagesBoot(t *testing.T) {
 		at = append(at, aws.ToString(i.PublicIpAddress))
 	}
 
-	// The command takes files, URLs and objects; a large raw disk is kept without its zeros, and in parts.
+	// The command accepts files, URLs and objects. A large raw disk is stored in parts, without its zeros.
 	large := filepath.Join(dir, "large.raw")
 	c.writeLarge(t, large)
 	web := httptest.NewServer(http.FileServer(http.Dir(filepath.Dir(qcow2))))
@@ -190,7 +190,7 @@ func (c *cloud) importTask(t *testing.T, from *types.UserBucket) string {
 	return *out.ImportTaskId
 }
 
-// awaitImport follows a task to its end.
+// awaitImport waits until an import task has ended.
 func (c *cloud) awaitImport(t *testing.T, task, want string) types.ImportImageTask {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
@@ -208,7 +208,7 @@ func (c *cloud) awaitImport(t *testing.T, task, want string) types.ImportImageTa
 
 const largeSize, largeEnd = 6<<30 - 4096, 96 << 20
 
-// writeLarge makes a raw disk of 6 GiB, of which only the beginning is not zero.
+// writeLarge creates a raw disk of 6 GiB, of which only the beginning is not zero.
 func (c *cloud) writeLarge(t *testing.T, name string) {
 	t.Helper()
 	f, err := os.Create(name)
@@ -234,7 +234,7 @@ func (c *cloud) writeLarge(t *testing.T, name string) {
 	}
 }
 
-// largeIsWhole launches a machine from the large image, which has nothing to boot, and compares what its disk lies on.
+// largeIsWhole launches a VM from the large image, which has nothing to boot, and checks the backing file of its disk.
 func (c *cloud) largeIsWhole(t *testing.T, image string) {
 	t.Helper()
 	id := *c.run(t, func(in *ec2.RunInstancesInput) { in.ImageId = aws.String(image) })[0].InstanceId

@@ -19,7 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// A disk image in S3 becomes a snapshot with the same blocks, however it is packed. What is no disk leaves nothing behind.
+// A disk image in S3 becomes a snapshot with the same blocks, whatever its format. A source that is not a disk image
+// leaves nothing behind.
 func TestImportSnapshot(t *testing.T) {
 	c, ctx, dir := start(t, "off"), t.Context(), t.TempDir()
 	raw := append(make([]byte, 2*blockSize), bytes.Repeat([]byte{7}, blockSize)...)

@@ -32,17 +32,17 @@ const (
 	procMerge     = 290
 )
 
-// moment is when in the course of a call something happens.
+// moment is a point in the course of a call to libvirt.
 type moment int
 
 const (
-	before moment = iota // it has not reached libvirt
-	during               // libvirt has it
-	after                // libvirt has answered, which its caller does not know
+	before moment = iota // the call has not reached libvirt
+	during               // libvirt has received the call
+	after                // libvirt has responded, but the caller has not received the response
 )
 
-// intercept stands between a server and libvirtd, and does something at a moment of a call. It lets nothing of the call
-// through after that moment.
+// intercept is a proxy between a server and libvirtd that runs a function at a given moment of a call. After that
+// moment it forwards nothing more of the call.
 type intercept struct {
 	t      *testing.T
 	socket string
@@ -59,7 +59,7 @@ type trap struct {
 	proc uint32
 	when moment
 	do   func()
-	seen map[uint32]bool // serials of calls that were let through
+	seen map[uint32]bool // serial numbers of the calls that were forwarded
 }
 
 const (
@@ -73,7 +73,7 @@ const (
 
 func newIntercept(t *testing.T) *intercept {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "lv") // the name of a socket is short
+	dir, err := os.MkdirTemp("", "lv") // the path of a socket must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -95,7 +95,7 @@ func newIntercept(t *testing.T) *intercept {
 	return p
 }
 
-// at has something done, once, at a moment of the next call of a procedure.
+// at arranges for do to run once, at a moment of the next call of a procedure.
 func (p *intercept) at(proc uint32, when moment, do func()) { p.atLater(0, proc, when, do) }
 
 // atLater is like at, but first lets some calls pass.
@@ -131,7 +131,7 @@ func (p *intercept) accept() {
 	}
 }
 
-// pipe passes packets on until one end is gone or the trap went off.
+// pipe forwards packets until one side closes or the awaited moment has come.
 func (p *intercept) pipe(to, from net.Conn) {
 	defer to.Close()
 	defer from.Close()
@@ -163,7 +163,7 @@ func (p *intercept) pipe(to, from net.Conn) {
 	}
 }
 
-// inspect tells what to do about a packet, and whether it gets through first.
+// inspect returns the function to run for a packet, if any, and whether the packet is forwarded first.
 func (p *intercept) inspect(packet []byte) (do func(), pass bool) {
 	field := func(n int) uint32 { return binary.BigEndian.Uint32(packet[4*n:]) }
 	program, proc, kind, serial := field(1), field(3), field(4), field(5)

@@ -25,17 +25,18 @@ var (
 	killSeed = flag.Uint64("killseed", 0, "which stages those are; 0 takes others every time")
 )
 
-// stage is a point in an action at which the server is killed: a moment of a call to libvirt, or what can be seen on the host.
+// stage is a point in an action at which the server is killed: a moment of a call to libvirt, or a condition that can
+// be observed on the host.
 type stage struct {
 	action string
 	name   string
 	proc   uint32
 	when   moment
 	skip   int                 // calls that pass first
-	seen   func(c *cloud) bool // instead of a call
+	seen   func(c *cloud) bool // the condition, if the stage is not a call
 }
 
-// there tells whether a file is there, gone whether none is.
+// there returns a condition that holds when a file matches the pattern. gone is its opposite.
 func there(pattern func(c *cloud) string) func(c *cloud) bool {
 	return func(c *cloud) bool {
 		found, err := filepath.Glob(pattern(c))
@@ -48,7 +49,7 @@ func gone(pattern func(c *cloud) string) func(c *cloud) bool {
 	return func(c *cloud) bool { return !is(c) }
 }
 
-// both tells whether both volumes of the instance are there.
+// both returns a condition that holds when both volumes of the instance exist.
 func both(pattern func(c *cloud) string) func(c *cloud) bool {
 	return func(c *cloud) bool {
 		found, err := filepath.Glob(pattern(c))
@@ -56,7 +57,7 @@ func both(pattern func(c *cloud) string) func(c *cloud) bool {
 	}
 }
 
-// then waits for two things, one after the other.
+// then returns a condition that holds once first and then second have held.
 func then(first, second func(c *cloud) bool) func(c *cloud) bool {
 	done := false
 	return func(c *cloud) bool {
@@ -65,14 +66,14 @@ func then(first, second func(c *cloud) bool) func(c *cloud) bool {
 	}
 }
 
-// stages are all points that are told apart, by action.
+// stages returns the stages of all actions.
 func stages() []stage {
 	machines := func(sub ...string) func(c *cloud) string {
 		return func(c *cloud) string { return filepath.Join(append([]string{c.Data[0], "machines"}, sub...)...) }
 	}
 	volumes := machines("volumes", "vol-*.qcow2")
 	instanceDir, network := machines("instances", "i-*"), func(c *cloud) string { return "/run/netns/" + c.prefix + "-*" }
-	tap := func(c *cloud) string { return "/sys/class/net/" + c.prefix + "t*" } // while it is not in its namespace
+	tap := func(c *cloud) string { return "/sys/class/net/" + c.prefix + "t*" } // until the tap is moved into its namespace
 	process := func(c *cloud) string { return "/run/libvirt/qemu/" + c.killed + ".pid" }
 	var all []stage
 	seen := func(action, name string, f func(c *cloud) bool) {
@@ -115,8 +116,8 @@ func stages() []stage {
 	return all
 }
 
-// The server is killed at every stage of a launch, a stop, a start, a reboot or an end. Whatever was asked for happens after its
-// restart, and nothing is left over.
+// The server is killed at every stage of a launch, stop, start, reboot and termination. The requested action completes
+// after the restart, and nothing is leaked.
 func TestInstanceActionsSurviveServerKills(t *testing.T) {
 	libvirt := newIntercept(t)
 	c := guests(t, "--libvirt-socket", libvirt.socket)
@@ -153,7 +154,7 @@ func TestInstanceActionsSurviveServerKills(t *testing.T) {
 			c.act(t.Context(), t, "launch")
 			c.await(t, c.killed, types.InstanceStateNameRunning, boot)
 		}
-		// What needs a guest that listens comes last.
+		// Actions that need a responsive guest come last.
 		for _, action := range []string{"force", "start", "reboot", "stop"} {
 			if action == "start" {
 				if c.describe(t, c.killed).State.Name != types.InstanceStateNameStopped {
@@ -187,7 +188,7 @@ func TestInstanceActionsSurviveServerKills(t *testing.T) {
 			c.act(t.Context(), t, "terminate")
 			c.await(t, c.killed, types.InstanceStateNameTerminated, boot)
 		}
-		// One of its volumes is left.
+		// One volume of the instance is left.
 		if s := take("delete"); s != nil {
 			c.killAt(t, libvirt, s, "")
 		} else {
@@ -197,7 +198,7 @@ func TestInstanceActionsSurviveServerKills(t *testing.T) {
 	}
 }
 
-// noVolumes waits until there are none.
+// noVolumes waits until no volumes exist.
 func (c *cloud) noVolumes(t *testing.T) {
 	t.Helper()
 	for deadline := time.Now().Add(boot); ; time.Sleep(50 * time.Millisecond) {
@@ -214,7 +215,7 @@ func (c *cloud) noVolumes(t *testing.T) {
 	}
 }
 
-// emptyCache has images fetched again. No instance may be there.
+// emptyCache empties the image cache, so that images are fetched again. No instance may exist.
 func (c *cloud) emptyCache(t *testing.T) {
 	t.Helper()
 	c.noLeaks(t)
@@ -233,8 +234,8 @@ func (c *cloud) emptyCache(t *testing.T) {
 	}
 }
 
-// act does an action to the instance under test, which a launch makes. The SDK repeats a call that the kill cuts off; a
-// launch has its client token, so that it is done once.
+// act performs an action on the instance under test; the action "launch" creates that instance. The SDK retries a call
+// that the kill interrupts, and a launch has a client token so that it happens only once.
 func (c *cloud) act(ctx context.Context, t *testing.T, action string) {
 	t.Helper()
 	patient := func(o *ec2.Options) { o.RetryMaxAttempts = 20 }
@@ -277,7 +278,7 @@ func (c *cloud) act(ctx context.Context, t *testing.T, action string) {
 	}
 }
 
-// killAt does an action, kills the server when it gets to a stage, and starts it again.
+// killAt performs an action, kills the server when it reaches a stage, and restarts the server.
 func (c *cloud) killAt(t *testing.T, libvirt *intercept, s *stage, want types.InstanceStateName) {
 	t.Helper()
 	begin := time.Now()
@@ -303,15 +304,15 @@ func (c *cloud) killAt(t *testing.T, libvirt *intercept, s *stage, want types.In
 			kill()
 		}()
 	}
-	go func() { c.act(t.Context(), t, s.action); close(acted) }() // last, or it could pass the stage before anybody watches
+	go func() { c.act(t.Context(), t, s.action); close(acted) }() // last, or the server could pass the stage unobserved
 	select {
 	case <-hit:
 	case <-time.After(boot):
 		t.Errorf("%s never reached the stage: %s", s.action, s.name)
 	}
 	stop()
-	libvirt.disarm() // the next process must live
-	c.Kill()         // waits for the end
+	libvirt.disarm() // the restarted server must not be killed
+	c.Kill()         // waits until the process has exited
 	took := time.Since(begin)
 	if err := c.Start(); err != nil {
 		t.Fatal(err)

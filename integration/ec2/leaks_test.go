@@ -17,8 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// noLeaks compares the host with the store: once nothing is under way, everything on the host belongs to an instance that
-// needs it, and every address in use to one that has it.
+// noLeaks compares the host with the store. Once no action is in progress, everything on the host must belong to an
+// instance that needs it, and every address in use to an existing instance.
 func (c *cloud) noLeaks(t *testing.T) {
 	t.Helper()
 	const limit = 20 * time.Second
@@ -43,7 +43,7 @@ func (c *cloud) leaks() (left []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	exists, up := map[string]bool{}, map[string]bool{} // instances; those with a machine
+	exists, up := map[string]bool{}, map[string]bool{} // all instances; those with a VM
 	visible := map[string]bool{}
 	taps, networks := map[string]bool{}, map[string]bool{}
 	for _, r := range out.Reservations {
@@ -111,7 +111,7 @@ func (c *cloud) leaks() (left []string, err error) {
 	if err != nil {
 		return left, err
 	}
-	for _, f := range consoles { // of those that ended and are still shown
+	for _, f := range consoles { // of terminated instances that are still listed
 		if id := strings.TrimSuffix(f.Name(), ".log"); !visible[f.Name()] || exists[id] {
 			left = append(left, "console "+f.Name())
 		}
@@ -139,7 +139,7 @@ func (c *cloud) leaks() (left []string, err error) {
 	var have []string
 	layers := map[string]int{}
 	for _, f := range files {
-		// A volume keeps its lowest layer, and one of what was written since its last snapshot.
+		// A volume keeps its lowest layer, and a layer with what was written since its last snapshot.
 		id, _, _ := strings.Cut(f.Name(), ".")
 		if layers[id]++; layers[id] > 2 || filepath.Ext(f.Name()) != ".qcow2" && f.Name() != id+".raw" {
 			id = f.Name()
@@ -157,7 +157,7 @@ func (c *cloud) leaks() (left []string, err error) {
 	return append(left, c.leakedAddresses(ctx, exists)...), nil
 }
 
-// leakedAddresses are interfaces of instances that are no more.
+// leakedAddresses returns the interfaces of instances that no longer exist.
 func (c *cloud) leakedAddresses(ctx context.Context, exists map[string]bool) (left []string) {
 	out, err := c.DescribeNetworkInterfaces(ctx, &ec2.DescribeNetworkInterfacesInput{})
 	if err != nil {
@@ -171,7 +171,7 @@ func (c *cloud) leakedAddresses(ctx context.Context, exists map[string]bool) (le
 	return left
 }
 
-// machines are the libvirt domains whose disks lie in this server's folder.
+// domains returns the libvirt domains whose disks are in this server's data directory.
 func (c *cloud) domains() (names []string) {
 	for _, name := range list("virsh", "-c", c.virsh, "list", "--all", "--name") {
 		if !strings.HasPrefix(name, "i-") && !strings.HasPrefix(name, "ami-") {
@@ -188,7 +188,7 @@ func (c *cloud) domains() (names []string) {
 func list(name string, args ...string) (lines []string) {
 	out, err := exec.Command(name, args...).Output()
 	if err != nil {
-		return nil // what was just there may be gone now
+		return nil // the object to list may have been removed meanwhile
 	}
 	for l := range strings.Lines(string(out)) {
 		if l = strings.TrimSpace(l); l != "" {

@@ -18,14 +18,14 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// libvirtd may come late, go, and come back: S3 and the guests do not notice, calls are refused only while there was never a
-// libvirtd, and what happened while it was away shows within two seconds.
+// libvirtd may start late, stop and come back. S3 and the guests are not affected, calls are refused only until
+// libvirtd has been reached once, and the API shows within two seconds what happened while libvirtd was down.
 func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 	d := newDaemons(t)
 	c := start(t, "libvirt", "--libvirt-socket", d.socket())
 	c.virsh = d.uri()
 	image := make(chan error, 1)
-	go func() { image <- c.tiny() }() // takes no machines
+	go func() { image <- c.tiny() }() // needs no VMs
 
 	if got := c.readyz(t); len(got) != 1 || !strings.Contains(got[0], "libvirt") {
 		t.Errorf("without libvirtd /readyz says %q", got)
@@ -83,7 +83,7 @@ func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 		if got := c.describe(t, stays).State.Name; got != types.InstanceStateNameRunning {
 			t.Errorf("without libvirtd the instance is %s", got)
 		}
-		// The server hears that the connection broke a moment after libvirtd has gone.
+		// The server notices the broken connection a moment after libvirtd has stopped.
 		for deadline := time.Now().Add(30 * time.Second); len(c.readyz(t)) != 1; time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("without libvirtd /readyz says %q", c.readyz(t))
@@ -97,17 +97,18 @@ func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 			if err := syscall.Kill(d.guest(t, dies), syscall.SIGKILL); err != nil {
 				t.Fatal(err)
 			}
-			_ = leaving.try("poweroff") // its answer may not get through any more
+			_ = leaving.try("poweroff") // the guest may power off before it responds
 			out, err := c.RunInstances(t.Context(), launch(1))
 			if err != nil {
 				t.Fatal(err)
 			}
 			late = *out.Instances[0].InstanceId
-			time.Sleep(5 * time.Second) // the guest goes down, and the agent's tries have become rare
+			time.Sleep(5 * time.Second) // the guest shuts down, and the agent's retries back off
 		}
 		d.up(t)
 		if round == 0 {
-			// libvirt answers before it has looked at its guests; what it does not know yet nobody can show.
+			// libvirtd responds before it has inspected its guests, and the server cannot report what libvirtd does not
+			// know yet.
 			d.wait(t, func() bool { return d.off(dies) && d.off(leaves) })
 			if i := c.await(t, dies, types.InstanceStateNameStopped, seen); reasonOf(i) != "Server.InternalError" {
 				t.Errorf("died meanwhile: %s", reasonOf(i))
@@ -123,7 +124,7 @@ func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 		}
 		c.noLeaks(t)
 	}
-	// Events come again.
+	// Events arrive again.
 	d.wait(t, func() bool { return len(c.readyz(t)) == 0 })
 	if err := syscall.Kill(d.guest(t, stays), syscall.SIGKILL); err != nil {
 		t.Fatal(err)
@@ -135,7 +136,7 @@ func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 	}
 }
 
-// readyz is what the server says that is limited, when it is ready.
+// readyz returns the limitations that /readyz reports. The server must be ready.
 func (c *cloud) readyz(t *testing.T) []string {
 	t.Helper()
 	resp, err := http.Get(c.Admin + "/readyz")

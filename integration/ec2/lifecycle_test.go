@@ -13,7 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// The life of an instance, as a user sees it: from its key to its end.
+// The life cycle of an instance as a user sees it, from creating the key pair to termination.
 func TestInstanceLifecycle(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "life")
@@ -30,7 +30,7 @@ func TestInstanceLifecycle(t *testing.T) {
 	i := c.describe(t, id)
 	private, public := aws.ToString(i.PrivateIpAddress), aws.ToString(i.PublicIpAddress)
 	sh := c.ssh(t, public, key, boot)
-	// User data runs after the guest lets people in.
+	// User data runs after the guest has begun to accept logins.
 	if got := sh.do(t, "for n in $(seq 60); do [ -s /root/proof ] && break; sleep 1; done; cat /root/proof"); got != "made-by-user-data" {
 		t.Errorf("user data left %q", got)
 	}
@@ -73,7 +73,7 @@ func TestInstanceLifecycle(t *testing.T) {
 		t.Fatal(err)
 	}
 	for deadline := time.Now().Add(boot); ; {
-		// A guest on its way down may still let somebody in, and then leave the command unanswered.
+		// A guest that is shutting down may still accept a login, and then never respond to the command.
 		if now := c.ssh(t, public, key, boot).try("grep btime /proc/stat"); strings.HasPrefix(now, "btime ") && now != before {
 			break
 		}
@@ -86,7 +86,7 @@ func TestInstanceLifecycle(t *testing.T) {
 		t.Errorf("after a reboot the instance is %s", i.State.Name)
 	}
 
-	// The server may go and come: the guest does not notice.
+	// A restart of the server does not affect the guest.
 	if err := c.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}

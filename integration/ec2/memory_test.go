@@ -23,7 +23,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// killWhen kills the server as soon as a file exists in its folder of machines, or done is true, and starts it again.
+// killWhen kills the server as soon as a file in its "machines" directory matches the pattern, or done returns true,
+// and restarts the server.
 func (c *cloud) killWhen(t *testing.T, pattern string, done func() bool) {
 	t.Helper()
 	for end := time.Now().Add(3 * boot); len(c.files(t, pattern)) == 0 && !done(); time.Sleep(10 * time.Millisecond) {
@@ -46,7 +47,8 @@ func (m *testVM) is(t *testing.T, state types.InstanceStateName) func() bool {
 	return func() bool { return m.describe(t, m.id).State.Name == state }
 }
 
-// A hibernated instance goes on with its processes, also if the server is killed on the way. Damaged memory is never run.
+// A hibernated instance resumes with its processes, even if the server is killed meanwhile. Damaged memory is never
+// run.
 func TestHibernationKeepsProcesses(t *testing.T) {
 	m, ctx := &testVM{cloud: guests(t), between: func() {}}, t.Context()
 	m.key, m.group = m.keyAndGroup(t, "disks")
@@ -81,7 +83,7 @@ func TestHibernationKeepsProcesses(t *testing.T) {
 	if code(detached) != "IncorrectInstanceState" || code(changed) != "IncorrectInstanceState" {
 		t.Errorf("changes while hibernated: %v, %v", detached, changed)
 	}
-	m.awaitSnapshot(t, m.snapshot(t, volume)) // which gives the volume another file
+	m.awaitSnapshot(t, m.snapshot(t, volume)) // the snapshot adds a layer file to the volume
 	<-noticed
 	testutil.MustGet(m.StartInstances(ctx, start))(t)
 	becomes(t, "the VM is on", "true", func() string {
@@ -119,7 +121,8 @@ func (m *testVM) showsText(t *testing.T) {
 	})
 }
 
-// launchTimed makes m a new instance, and returns how long it took until a command had shown its name, address and user data.
+// launchTimed launches an instance, makes m refer to it, and returns how long it took until a command had printed the
+// guest's name, address and user data.
 func (m *testVM) launchTimed(t *testing.T, image string) time.Duration {
 	t.Helper()
 	began := time.Now()
@@ -149,7 +152,8 @@ read mark </run/mark; read name </proc/sys/kernel/hostname; set -- $SSH_CONNECTI
 
 const assetTag = "cat /sys/class/dmi/id/chassis_asset_tag"
 
-// checkOwnIdentity checks that the guest began from a warm image, knows the time, and has nothing that is in seen. It adds to that.
+// checkOwnIdentity checks that the guest started from a warm image, has the right time, and has none of the identifiers
+// in seen. It adds the guest's identifiers to seen.
 func (m *testVM) checkOwnIdentity(t *testing.T, seen map[string]bool) {
 	t.Helper()
 	before := time.Now().Unix()
@@ -168,7 +172,8 @@ hostname; ls /dev/disk/by-id; head -c 12 /dev/urandom | base64; for k in /etc/dr
 
 const clockSlack = 10 // seconds
 
-// Instances of a warm image begin in its memory and share nothing of their identity. They are ordinary instances from then on.
+// Instances of a warm image start from the image's saved memory and share no part of their identity. From then on they
+// are ordinary instances.
 func TestWarmImageGivesEachInstanceItsOwnIdentity(t *testing.T) {
 	m, ctx := &testVM{cloud: guests(t), between: func() {}}, t.Context()
 	m.key, m.group = m.keyAndGroup(t, "disks")
@@ -185,5 +190,5 @@ func TestWarmImageGivesEachInstanceItsOwnIdentity(t *testing.T) {
 	}
 	testutil.MustGet(m.DisableFastLaunch(ctx, &ec2.DisableFastLaunchInput{ImageId: &m.image}))(t)
 	becomes(t, "the warm images", "[]", func() string { return fmt.Sprint(m.files(t, "warm/*")) })
-	m.awaitOutput(t, assetTag, "aureole-warm") // it lives on
+	m.awaitOutput(t, assetTag, "aureole-warm") // the guest keeps running
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestPackerBuildsABootableImage: Packer's amazon-ebs builder finds the image, makes a key and a group, launches a guest, logs in and stops it. Its template
-// names neither subnet nor profile, which the builder sends as empty parameters. It makes an image of the instance, which
-// boots, and takes away what else it made.
+// Packer's amazon-ebs builder finds the image, creates a key pair and a group, launches a guest, logs in and stops it.
+// The template names neither a subnet nor a profile, and the builder sends these as empty parameters. The builder
+// creates an image of the instance, which must boot, and deletes everything else that it created.
 func TestPackerBuildsABootableImage(t *testing.T) {
 	c := guests(t)
 	template, err := json.Marshal(map[string]any{
@@ -45,10 +45,10 @@ func TestPackerBuildsABootableImage(t *testing.T) {
 	c.launchVM(t)
 }
 
-// Debian's packer makes an image that has what its provisioner wrote.
+// Debian's packer creates an image that contains what the provisioner wrote.
 func TestPackerFromDebianRunsProvisioner(t *testing.T) {
 	c := guests(t)
-	// The tiny image has no scp, by which the provisioner sends its script.
+	// The provisioner sends its script with scp, which the tiny image lacks.
 	const scp = `#!/bin/sh
 cat >/bin/scp <<'END'
 #!/bin/sh

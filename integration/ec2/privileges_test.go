@@ -17,8 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 )
 
-// TestUnprivilegedServerServesOnlyObjects starts a server that may not administer the network of its host. It says what is missing, launches
-// nothing, and serves objects.
+// A server that may not administer the network of its host reports what is missing, launches nothing, and still serves
+// objects.
 func TestUnprivilegedServerServesOnlyObjects(t *testing.T) {
 	c := startBy(t, []string{"setpriv", "--bounding-set=-net_admin,-net_bind_service", "--inh-caps=-net_admin,-net_bind_service"}, "libvirt")
 	const why = "this process may not administer the network of the host: it lacks CAP_NET_ADMIN, it lacks CAP_NET_BIND_SERVICE; run it as root"

@@ -15,7 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// emptyImage is an image for instances without guests.
+// emptyImage imports an image for instances without guests.
 func (c *cloud) emptyImage(t *testing.T) {
 	t.Helper()
 	disk := t.TempDir() + "/disk.raw"
@@ -29,7 +29,7 @@ func (c *cloud) emptyImage(t *testing.T) {
 	c.image = strings.TrimSpace(out)
 }
 
-// What cannot be is refused with EC2's code, and nothing changes.
+// An invalid request is refused with EC2's error code, and nothing changes.
 func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 	c := start(t, "test", "--quota-instances", "6", "--quota-vcpus", "8")
 	c.emptyImage(t)
@@ -172,7 +172,7 @@ func TestInvalidInstanceRequestsChangeNothing(t *testing.T) {
 	if after := c.snapshot(t); after != before {
 		t.Errorf("refused calls changed something:\n%s\n%s", before, after)
 	}
-	// What is already so succeeds and changes nothing.
+	// A request for the state that an instance already has succeeds and changes nothing.
 	for name, call := range map[string]func(context.Context) error{
 		"start the running": c.starting(running), "stop the stopped": c.stopping(stopped), "terminate what is gone": c.terminating(gone),
 	} {
@@ -231,7 +231,7 @@ func (c *cloud) modifying(in *ec2.ModifyInstanceAttributeInput) func(context.Con
 	}
 }
 
-// snapshot is all instances and interfaces with what matters of them.
+// snapshot returns the relevant fields of all instances and interfaces as text.
 func (c *cloud) snapshot(t *testing.T) string {
 	t.Helper()
 	var b strings.Builder

@@ -16,8 +16,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// The credentials that a guest gets may do what its role may, also after newer ones have replaced them. Policies see which version
-// of the metadata service gave them. "make roles" shows the same with the AWS CLI in the guest.
+// The credentials that a guest gets have the permissions of its role, even after newer credentials have replaced them.
+// Policies see which version of the metadata service issued them. "make roles" shows the same with the AWS CLI in the
+// guest.
 func TestGuestCredentialsHaveTheRolesPermissions(t *testing.T) {
 	c, ctx, name := guests(t, "--role-rotation", "200ms"), t.Context(), aws.String("web")
 	roles := iam.New(iam.Options{Region: c.Region, BaseEndpoint: &c.Endpoint, Credentials: c.Client.Options().Credentials})

@@ -17,8 +17,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// stopwatch takes the time from sending a request to having read all of its answer. What a call of the SDK takes beyond that
-// is the SDK's own: signing and decoding.
+// stopwatch measures the time from sending a request to having read the whole response. The rest of an SDK call's time
+// is spent in the SDK, on signing and decoding.
 type stopwatch struct {
 	client http.Client
 	took   time.Duration
@@ -48,7 +48,7 @@ func joinClose(err error, c io.Closer) error {
 	return err
 }
 
-// series is how long calls of one kind took, the whole and the server's share.
+// series holds the durations of calls of one kind: in total, and the server's share.
 type series struct{ whole, server []time.Duration }
 
 func (s *series) String() string {
@@ -61,10 +61,10 @@ func quantile(d []time.Duration, percent int) time.Duration {
 	return d[min(len(d)*percent/100, len(d)-1)].Round(10 * time.Microsecond)
 }
 
-// describeCall asks something of the cloud and tells how many answers there were.
+// describeCall sends a Describe request and returns the number of items in the response.
 type describeCall func(context.Context, *ec2.Client) (int, error)
 
-// ask asks a question n times and reports how long that took. Every answer must have want items.
+// ask makes a call n times and reports how long that took. Every response must have want items.
 func (c *cloud) ask(t *testing.T, what string, n, want int, q describeCall) {
 	t.Helper()
 	watch := &stopwatch{}
@@ -100,8 +100,8 @@ func instancesIn(rs []types.Reservation) (n int) {
 	return n
 }
 
-// describeAll asks every question whose answer grows with the number of instances. batch is how many there are with one value
-// of the tag batch, ids are some of them, total is all.
+// describeAll makes every call whose response grows with the number of instances. total is the number of instances,
+// batch is how many share one value of the tag "batch", and id is one of them.
 func (c *cloud) describeAll(t *testing.T, n, total, batch int, id string) {
 	filter := func(name, value string) []types.Filter {
 		return []types.Filter{{Name: aws.String(name), Values: []string{value}}}
@@ -159,7 +159,7 @@ func (c *cloud) describeAll(t *testing.T, n, total, batch int, id string) {
 		return len(out.NetworkInterfaces), nil
 	})
 	groups := min(total, 2000)  // a VPC may have 2,500
-	for k := range groups - 1 { // beside the default one
+	for k := range groups - 1 { // besides the default group
 		if _, err := c.CreateSecurityGroup(t.Context(), &ec2.CreateSecurityGroupInput{
 			GroupName: aws.String(fmt.Sprintf("scale-%d", k)), Description: aws.String("scale"),
 		}); err != nil {
@@ -175,7 +175,7 @@ func (c *cloud) describeAll(t *testing.T, n, total, batch int, id string) {
 	})
 }
 
-// launchSingly launches single instances beside those that are there, and reports how long until each was accepted and running.
+// launchSingly launches n more instances one at a time, and reports how long each took to be accepted and to run.
 func (c *cloud) launchSingly(t *testing.T, n int) {
 	t.Helper()
 	watch := &stopwatch{}

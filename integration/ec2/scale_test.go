@@ -23,9 +23,9 @@ var (
 	describeRounds = flag.Int("questions", 5, "how often TestManyInstances repeats each Describe call")
 )
 
-// Instances without guests, by the in-memory driver: they go through everything but the guest itself.
+// Instances of the in-memory driver have no guests, but go through every other step.
 func TestManyInstances(t *testing.T) {
-	c := start(t, "test", "--public-addresses", "100.64.0.0/16") // for more than the 4,000 of other tests; nothing is on the wire
+	c := start(t, "test", "--public-addresses", "100.64.0.0/16") // more than the 4,000 addresses of other tests; no packets use them
 	c.emptyImage(t)
 
 	const each, workers = 20, 4
@@ -40,7 +40,7 @@ func TestManyInstances(t *testing.T) {
 	for range workers {
 		work.Go(func() {
 			for n := range next {
-				zone := zones.AvailabilityZones[n%len(zones.AvailabilityZones)].ZoneName // the subnet of one has 4,091 addresses
+				zone := zones.AvailabilityZones[n%len(zones.AvailabilityZones)].ZoneName // the subnet of one zone has 4,091 addresses
 				in := &ec2.RunInstancesInput{
 					Placement: &types.Placement{AvailabilityZone: zone},
 					ImageId:   aws.String(c.image), InstanceType: types.InstanceTypeT3Nano, MinCount: aws.Int32(each), MaxCount: aws.Int32(each),
@@ -88,7 +88,7 @@ func TestManyInstances(t *testing.T) {
 		total, float64(total)/accepted.Seconds(), float64(total)/running.Seconds(), before>>20, memory>>20, float64(total)/time.Since(begin).Seconds())
 }
 
-// rest reports what the server does while nobody asks it anything.
+// rest reports what the server consumes while it is idle.
 func (c *cloud) rest(t *testing.T) {
 	t.Helper()
 	pause := min(10*time.Second, time.Duration(*describeRounds)*200*time.Millisecond)
@@ -108,7 +108,7 @@ func (c *cloud) rest(t *testing.T) {
 	t.Logf("at rest for %v: server CPU %v, %d goroutines", pause, after.CPU-before.CPU, goroutines)
 }
 
-// awaitRunning waits until so many instances run. It asks for a few that are pending, so that asking costs little.
+// awaitRunning waits until n instances are running. It only requests a few pending instances, so that polling is cheap.
 func (c *cloud) awaitRunning(t *testing.T, n int) {
 	t.Helper()
 	deadline := time.Now().Add(5 * time.Minute)
@@ -136,7 +136,7 @@ func (c *cloud) awaitRunning(t *testing.T, n int) {
 	}
 }
 
-// rss is the memory that a process holds.
+// rss returns the resident memory of a process.
 func rss(pid int) int64 {
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -148,7 +148,8 @@ func rss(pid int) int64 {
 	return kib << 10
 }
 
-// A server that is killed and started again finds many instances as they are, answers for them at once, and uses little for that.
+// A server that is killed and restarted finds many instances unchanged, serves requests for them at once, and needs few
+// resources to do so.
 func TestRestartKeepsManyInstances(t *testing.T) {
 	c := start(t, "test")
 	c.emptyImage(t)
@@ -181,7 +182,7 @@ func TestRestartKeepsManyInstances(t *testing.T) {
 	one := c.run(t, nil)[0]
 	c.await(t, *one.InstanceId, types.InstanceStateNameRunning, time.Minute)
 	launched := time.Since(begin)
-	time.Sleep(time.Second) // for what is done of instances that were found
+	time.Sleep(time.Second) // to include the work on the instances that the server has found
 	if !reflect.DeepEqual(before, slices.DeleteFunc(all(), func(r types.Reservation) bool { return *r.Instances[0].InstanceId == *one.InstanceId })) {
 		t.Error("instances are described otherwise when the agent has looked at them")
 	}

@@ -22,7 +22,8 @@ import (
 
 var siegeBucket = aws.String("siege")
 
-// fillSiege makes a bucket that everybody may read and write, which is the most that somebody without a key can have.
+// fillSiege creates a bucket that everybody may read and write, which is the most access that an anonymous client can
+// have.
 func fillSiege(t *testing.T, c *s3.Client) {
 	t.Helper()
 	var lines bytes.Buffer
@@ -46,16 +47,16 @@ func fillSiege(t *testing.T, c *s3.Client) {
 	}
 }
 
-// attacker is an address without a key.
+// attacker is a client at one address, without a secret key.
 type attacker struct {
 	endpoint, key   string
 	work            *sync.WaitGroup
 	opened, refused atomic.Int64
 }
 
-// start opens more connections than the server has, and opens each again when it is closed.
+// start opens more connections than the server allows, and reopens each one when it is closed.
 func (a *attacker) start(ctx context.Context) {
-	// The name of a key is no secret: every presigned address shows it.
+	// An access key id is no secret: every presigned URL shows it.
 	signed := "Authorization: AWS4-HMAC-SHA256 Credential=%s/" + time.Now().UTC().Format("20060102") +
 		"/us-east-1/ec2/aws4_request, SignedHeaders=host;x-amz-date, Signature=" + strings.Repeat("0", 64) +
 		"\r\nX-Amz-Date: " + time.Now().UTC().Format("20060102T150405Z") + "\r\n"
@@ -66,7 +67,7 @@ func (a *attacker) start(ctx context.Context) {
 		n       int
 		request string
 		body    int  // bytes sent at once
-		slow    bool // then a few a second, and as slowly is read
+		slow    bool // then send a few bytes a second, and read as slowly
 	}{
 		{100, "POST / HTTP/1.1\r\nHost: a\r\n" + fmt.Sprintf(signed, a.key) + form, 1<<20 - 10, true},
 		{50, "POST / HTTP/1.1\r\nHost: a\r\n" + fmt.Sprintf(signed, "AKIDOFNOBODY00000001") + form, 1<<20 - 10, true},

@@ -27,10 +27,10 @@ import (
 
 var siegeTime = flag.Duration("siege", 0, "how long TestSignedRequestsAreServedUnderAttack attacks; then it also wants a p99 under a second. 0 is a few seconds without")
 
-// TestSignedRequestsAreServedUnderAttack: a server with 512 descriptors and 1 GiB of memory goes on answering signed requests while one address without a key, and a guest,
-// do their worst.
+// A server with 512 file descriptors and 1 GiB of memory keeps serving signed requests while an anonymous client and a
+// guest try to exhaust it.
 func TestSignedRequestsAreServedUnderAttack(t *testing.T) {
-	// The attackers share processors with the server here, which they would not do elsewhere: it goes first.
+	// Here, unlike in production, the attackers share processors with the server, so the server gets a higher priority.
 	const limit = `ulimit -n 512 && { [ "$0" = none ] || echo $$ >"$0"; } && exec nice -n -10 "$@"`
 	c := startBy(t, []string{"sh", "-c", limit, memoryGroup(t, 1<<30)}, "libvirt")
 	if err := c.tiny(); err != nil {
@@ -63,7 +63,7 @@ func TestSignedRequestsAreServedUnderAttack(t *testing.T) {
 			t.Errorf("the guest says %q", output)
 		}
 	})
-	time.Sleep(length / 4) // until they hold all that they get
+	time.Sleep(length / 4) // until the attackers hold all that they can get
 	took, failed := c.askObjects(t, length)
 	stop()
 	attackers.Wait()
@@ -109,7 +109,7 @@ func greedy(t *testing.T) []byte {
 	return b
 }
 
-// put makes a program in the guest.
+// put copies a program into the guest.
 func (s *shell) put(t *testing.T, name string, body []byte) {
 	t.Helper()
 	session, err := s.client.NewSession()
@@ -123,7 +123,7 @@ func (s *shell) put(t *testing.T, name string, body []byte) {
 	}
 }
 
-// objects is a client of S3 with connections of its own, which does not try again.
+// objects returns an S3 client that has its own connections and does not retry.
 func (c *cloud) objects() (_ *s3.Client, leave func()) {
 	tr := &http.Transport{}
 	return s3.New(s3.Options{
@@ -144,7 +144,7 @@ func (c *cloud) askObjects(t *testing.T, length time.Duration) (took []time.Dura
 		clients.Go(func() {
 			objects, leave := c.objects()
 			defer func() { leave() }()
-			for n := 0; ctx.Err() == nil || n < 3; n++ { // the attackers in this process may leave it little time
+			for n := 0; ctx.Err() == nil || n < 3; n++ { // the attackers in this process may leave this loop little CPU time
 				if n%8 == 7 {
 					leave()
 					objects, leave = c.objects()
@@ -183,7 +183,8 @@ func same(ctx context.Context, c *s3.Client, key *string, want []byte) error {
 	return err
 }
 
-// memoryGroup makes a control group of so many bytes and returns its file of processes; "none" where none can be made.
+// memoryGroup creates a cgroup with a memory limit and returns the path of its process list, or "none" if no cgroup can
+// be created.
 func memoryGroup(t *testing.T, limit int64) string {
 	t.Helper()
 	for _, g := range []struct{ dir, limit string }{{"/sys/fs/cgroup/memory", "memory.limit_in_bytes"}, {"/sys/fs/cgroup", "memory.max"}} {
@@ -196,7 +197,7 @@ func memoryGroup(t *testing.T, limit int64) string {
 			continue
 		}
 		t.Cleanup(func() {
-			for range 100 { // until the kernel has seen the end of its processes
+			for range 100 { // until the kernel has noticed that the group's processes have exited
 				if os.Remove(dir) == nil {
 					return
 				}

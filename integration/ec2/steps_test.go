@@ -12,8 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// A server that is told to log everything says of each start of an instance how long every part of it took, from the call to the
-// report that it runs. The parts make up the whole.
+// With the most verbose logging, the server logs how long each step of an instance's start took, from the call to the
+// report that the instance is running. The steps add up to the total.
 func TestStartLogsTheDurationOfEachStep(t *testing.T) {
 	c := guests(t, "--log-level", "debug")
 	for range 4 { // the first fetches the image, the others find it on the host

@@ -15,11 +15,11 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// seen is how soon the API shows what happened to a guest.
+// seen is how soon the API must show what happened to a guest.
 const seen = 2 * time.Second
 
-// A guest that ends by itself, or is ended by somebody else, shows within two seconds, with the reason; and it can be
-// started again.
+// When a guest shuts itself down or is destroyed from outside, the API shows that within two seconds, with the reason.
+// The instance can be started again.
 func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "ends")
@@ -33,12 +33,13 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 	ends, endsAt := with(types.ShutdownBehaviorTerminate)
 	stopsShell, endsShell := c.ssh(t, stopsAt, key, boot), c.ssh(t, endsAt, key, boot)
 
-	// A kernel that panics is the guest's affair, as it is with EC2: the instance runs, and this one restarts itself.
+	// As in EC2, a kernel panic does not change the state of the instance: it stays running, and this guest reboots
+	// itself.
 	before := endsShell.do(t, "grep btime /proc/stat")
 	_ = endsShell.try("(sleep 0.2; echo c >/proc/sysrq-trigger) >/dev/null 2>&1 </dev/null &")
 	for deadline := time.Now().Add(boot); ; {
 		endsShell = c.ssh(t, endsAt, key, boot)
-		// The kernel that is about to panic may still let somebody in, and then says nothing more.
+		// A kernel that is about to panic may still accept a login, and then stop responding.
 		if now := endsShell.try("grep btime /proc/stat"); strings.HasPrefix(now, "btime ") && now != before {
 			break
 		}
@@ -52,7 +53,7 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 	}
 
 	powerOff := func(s *shell, id string) {
-		_ = s.try("poweroff") // its answer may not get through any more
+		_ = s.try("poweroff") // the guest may power off before it responds
 		for deadline := time.Now().Add(boot); contains(list("virsh", "list", "--name"), id); time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(deadline) {
 				t.Fatalf("%s does not power off", id)

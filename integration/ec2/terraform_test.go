@@ -14,8 +14,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Terraform's provider makes a real guest, which ssh reaches; opens a port of it while it runs; gives it another type, over which
-// its disk is kept; and takes everything away.
+// Terraform's provider launches a real guest that ssh reaches, opens a port while the guest runs, changes the instance
+// type while keeping the disk, and destroys everything.
 func TestTerraformManagesAGuest(t *testing.T) {
 	c := guests(t)
 	_, secret, err := ed25519.GenerateKey(nil)
@@ -71,7 +71,7 @@ func TestTerraformManagesAGuest(t *testing.T) {
 	}
 }
 
-// Terraform's provider makes volumes, snapshots and images, grows the volumes in place, and takes everything away.
+// Terraform's provider creates volumes, snapshots and images, grows the volumes in place, and destroys everything.
 func TestTerraformManagesVolumesAndImages(t *testing.T) {
 	c := guests(t)
 	tf := harness.NewTerraform(t, c.Server, "testdata/terraform/disks.tf")

@@ -13,7 +13,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// vpc makes a VPC whose instances are reached from outside, with one subnet, and a group that lets everything in.
+// vpc creates a VPC whose instances are reachable from outside, with one subnet and a group that admits all traffic.
 func (c *cloud) vpc(t *testing.T, cidr, subnet string) (subnetID, group string) {
 	t.Helper()
 	made, err := c.CreateVpc(t.Context(), &ec2.CreateVpcInput{CidrBlock: &cidr})
@@ -55,7 +55,7 @@ func (c *cloud) vpc(t *testing.T, cidr, subnet string) (subnetID, group string) 
 	return *net.Subnet.SubnetId, *g.GroupId
 }
 
-// Two VPCs of the same addresses: each guest is who it is in its own, and sees nothing of the other.
+// Two VPCs have the same addresses. Each guest has its own identity in its own VPC, and sees nothing of the other VPC.
 func TestVPCsAreIsolated(t *testing.T) {
 	c := guests(t)
 	key, _ := c.keyAndGroup(t, "apart")
@@ -94,7 +94,7 @@ func TestVPCsAreIsolated(t *testing.T) {
 	c.noLeaks(t)
 }
 
-// Ten instances in one call: all or none, each itself.
+// One call launches ten instances, all or none, and each has its own identity.
 func TestOneCallLaunchesTenDistinctGuests(t *testing.T) {
 	const n = 10
 	c := guests(t)
@@ -121,7 +121,7 @@ func TestOneCallLaunchesTenDistinctGuests(t *testing.T) {
 	if len(addresses) != n {
 		t.Errorf("%d addresses", len(addresses))
 	}
-	// Each has come up and knows who it is.
+	// Each guest has booted and knows its own identity.
 	for _, i := range made {
 		ready := "aureole-tiny: ready " + *i.InstanceId
 		for deadline := time.Now().Add(3 * boot); ; time.Sleep(time.Second) {

@@ -18,10 +18,10 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// boot is how long a guest may take to be reachable on a machine that emulates it and does other things too.
+// boot is how long a guest may take to become reachable on a busy host without KVM.
 const boot = 90 * time.Second
 
-// keyAndGroup makes a key pair and a group that lets ssh in.
+// keyAndGroup creates a key pair and a security group that admits ssh.
 func (c *cloud) keyAndGroup(t *testing.T, name string) (key ssh.Signer, group string) {
 	t.Helper()
 	pair, err := c.CreateKeyPair(t.Context(), &ec2.CreateKeyPairInput{KeyName: aws.String(name), KeyType: types.KeyTypeEd25519})
@@ -99,7 +99,7 @@ func (c *cloud) launchVM(t *testing.T) *testVM {
 	return m
 }
 
-// launch makes m a new instance of an image.
+// launch launches an instance of an image, and makes m refer to it.
 func (m *testVM) launch(t *testing.T, image string) {
 	t.Helper()
 	m.id = *m.run(t, func(in *ec2.RunInstancesInput) {
@@ -117,7 +117,7 @@ func (m *testVM) login(t *testing.T) {
 func serial(volume string) string { return strings.ReplaceAll(volume, "-", "") }
 func node(volume string) string   { return "/dev/disk/by-id/virtio-" + serial(volume) }
 
-// plug makes a volume and attaches it.
+// plug creates a volume and attaches it.
 func (m *testVM) plug(t *testing.T, device string, in ec2.CreateVolumeInput) string {
 	t.Helper()
 	in.AvailabilityZone = &m.zone
@@ -156,7 +156,7 @@ func (m *testVM) awaitOutput(t *testing.T, command, want string) {
 	becomes(t, command, want, func() string { return m.do(t, command+"; true") })
 }
 
-// writeRandom writes 600 KiB of random bytes at an offset in units of 100 KiB, and returns the sum of the volume.
+// writeRandom writes 600 KiB of random bytes at an offset in units of 100 KiB, and returns the checksum of the volume.
 func (m *testVM) writeRandom(t *testing.T, volume string, at int) string {
 	t.Helper()
 	m.do(t, fmt.Sprintf("dd if=/dev/urandom of=%s bs=100k seek=%d count=6 conv=fsync", node(volume), at))
@@ -169,7 +169,7 @@ func (m *testVM) sum(t *testing.T, volume string) string {
 	return m.do(t, "set -o pipefail; dd if="+node(volume)+" bs=1M count=4 iflag=direct 2>/dev/null | md5sum")
 }
 
-// volumes are all that the account has, by id.
+// volumes returns all volumes of the account, by id.
 func (c *cloud) volumes(ctx context.Context) (map[string]types.Volume, error) {
 	out, err := c.DescribeVolumes(ctx, &ec2.DescribeVolumesInput{})
 	if err != nil {
@@ -182,7 +182,7 @@ func (c *cloud) volumes(ctx context.Context) (map[string]types.Volume, error) {
 	return all, nil
 }
 
-// reaches tells whether a port answers within a time.
+// reaches reports whether a port responds within the limit.
 func reaches(address string, limit time.Duration) bool {
 	for deadline := time.Now().Add(limit); time.Now().Before(deadline); {
 		conn, err := net.DialTimeout("tcp", address, limit/2)

@@ -14,8 +14,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// An instance gets the volumes that it is launched with: the guest finds each by its id, what it writes is there after a stop,
-// and at the end those go that are to go. The others stay until they are deleted.
+// An instance gets the volumes that it is launched with. The guest finds each volume by its id, and its writes survive
+// a stop. Termination deletes the volumes that have DeleteOnTermination; the others stay until they are deleted.
 func TestLaunchVolumesFollowTheirMappings(t *testing.T) {
 	c := guests(t)
 	key, group := c.keyAndGroup(t, "volumes")

@@ -22,7 +22,7 @@ var (
 	warmCopies = flag.Int("warm.copies", 100, "copies that run at the same time")
 )
 
-// TestWarmSpeed compares launches of one image, cold and warm in turns. See "make warm".
+// TestWarmSpeed compares cold and warm launches of one image, alternating between them. See "make warm".
 func TestWarmSpeed(t *testing.T) {
 	m := &testVM{cloud: guests(t), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")
@@ -45,7 +45,8 @@ func TestWarmSpeed(t *testing.T) {
 	}
 }
 
-// TestWarmInstancesShareNoIdentity checks that many copies share no identity, and measures the memory that each has for itself.
+// TestWarmInstancesShareNoIdentity launches many instances of one warm image, and also measures the private memory of
+// each.
 func TestWarmInstancesShareNoIdentity(t *testing.T) {
 	m := &testVM{cloud: guests(t, "--vcpu-overcommit", "200", "--host-memory", "1TiB"), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")
@@ -69,7 +70,7 @@ func TestWarmInstancesShareNoIdentity(t *testing.T) {
 	}
 }
 
-// An image of a copy can be warmed in turn, and a launch survives the death of the server.
+// An image of a warm-started instance can be warmed too, and a launch survives a kill of the server.
 func TestWarmInstanceCanBeImagedAndWarmedAgain(t *testing.T) {
 	m, ctx, seen := &testVM{cloud: guests(t), between: func() {}}, t.Context(), map[string]bool{}
 	m.key, m.group = m.keyAndGroup(t, "disks")
@@ -89,10 +90,11 @@ func TestWarmInstanceCanBeImagedAndWarmedAgain(t *testing.T) {
 	m.awaitOutput(t, "cat /root/note", "kept")
 
 	m.between = func() { m.killWhen(t, "instances/*/restoring", m.is(t, "running")) }
-	m.launchTimed(t, image) // which boots if its memory was not complete
+	m.launchTimed(t, image) // the guest boots cold if its memory was incomplete
 }
 
-// Memory that has changed on the host is never run. The image is warmed again, and stays warm over a restart of the server.
+// Saved memory that has changed on the host is never run. The image is warmed again, and stays warm across a restart of
+// the server.
 func TestWarmMemoryIsNotRunIfDamaged(t *testing.T) {
 	m := &testVM{cloud: guests(t), between: func() {}}
 	m.key, m.group = m.keyAndGroup(t, "disks")

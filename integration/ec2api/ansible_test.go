@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestAnsibleManagesAVPCAndAnInstance: the modules of Ansible's collection amazon.aws make a VPC with an instance, find nothing to change when they are run
-// again, read all there is and is not, and take everything away.
+// The modules of Ansible's collection amazon.aws create a VPC with an instance, change nothing when they run again,
+// look up existing and missing resources, and delete everything.
 func TestAnsibleManagesAVPCAndAnInstance(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("a"))
 	importEmpty(t, s)
@@ -37,7 +37,7 @@ func TestAnsibleManagesAVPCAndAnInstance(t *testing.T) {
 	}
 }
 
-// ec2_vol, ec2_snapshot and ec2_ami make, find again, change and remove a volume, a snapshot and an image.
+// ec2_vol, ec2_snapshot and ec2_ami create, find again, change and delete a volume, a snapshot and an image.
 func TestAnsibleManagesVolumesAndImages(t *testing.T) {
 	f := newFixture(t)
 	harness.Run(t, harness.Command{Path: harness.Tool(t, "ansible-playbook"), Args: []string{"testdata/ansible/disks.yml"},

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// states reads the page that the table of the server is written to: what is built, partial, empty or unsupported.
+// states reads the generated page of actions, which says whether each action is built, partial, empty or unsupported.
 func states(t *testing.T) map[string]string {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/ec2-actions.md")
@@ -35,7 +35,7 @@ func states(t *testing.T) map[string]string {
 	return out
 }
 
-// actions lists those that the server carries out, and those that it only knows.
+// actions lists the actions that the server implements, and those that it only recognizes.
 func actions(t *testing.T) (built, unsupported []string) {
 	t.Helper()
 	for action, state := range states(t) {
@@ -53,8 +53,7 @@ func actions(t *testing.T) (built, unsupported []string) {
 	return built, unsupported
 }
 
-// TestEveryActionRefusesBadInput: whatever action it is, what is wrong with a request is said in the words of EC2, and never by a
-// failure of the server.
+// Every action reports a bad request with an EC2 error, never with an internal error.
 func TestEveryActionRefusesBadInput(t *testing.T) {
 	c := caller{t, start(t)}
 	signer := c.signer("us-east-1", "ec2")
@@ -100,7 +99,7 @@ func TestEveryActionRefusesBadInput(t *testing.T) {
 	}
 }
 
-// TestSeparateAccountHasItsOwnDefaultVPC: a user that is made by itself has an account of its own, and in it another default VPC.
+// A user that is created without an account gets its own account, with its own default VPC.
 func TestSeparateAccountHasItsOwnDefaultVPC(t *testing.T) {
 	s := start(t)
 	if out, err := s.CLI("admin", "user", "create", "eve", "--access-key", "AKIAEVE0000000000000", "--secret-key", "evesecretevesecretevesecret0"); err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestCLIManagesResources runs both generations of the AWS CLI.
+// TestCLIManagesResources runs both major versions of the AWS CLI.
 func TestCLIManagesResources(t *testing.T) {
 	s := start(t)
 	for _, name := range harness.AWSCLIs() {
@@ -59,7 +59,7 @@ func TestCLIManagesResources(t *testing.T) {
 	}
 }
 
-// TestBotoManagesResources runs boto3 and, with signatures of Version 2 and its own old API version, boto.
+// TestBotoManagesResources runs boto3, and boto with Signature Version 2 and its old API version.
 func TestBotoManagesResources(t *testing.T) {
 	s := start(t)
 	for _, tc := range []struct{ name, python, script string }{

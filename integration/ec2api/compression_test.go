@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// Answers are compressed for those who say that they take it, when that makes them small; others get the same text.
+// A response is compressed if the client accepts that and compression makes it smaller. Other clients get the same text
+// uncompressed.
 func TestResponsesAreCompressedOnRequest(t *testing.T) {
 	c := caller{t, startTest(t)}
 	now := time.Now()

@@ -13,8 +13,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// TestConsoleOutputOutlivesItsInstance: the last 64 KiB of a console outlive their instance, also a server that starts anew, and nothing else
-// of it does. Machines without guests write nothing, so the test does it for them.
+// The last 64 KiB of console output survive the termination of the instance and a restart of the server; nothing else
+// of the instance does. VMs without guests write no output, so the test writes it for them.
 func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("c"))
 	f := &fixture{t: t, s: s, names: map[string]string{}}
@@ -65,7 +65,7 @@ func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 	if err := s.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	// What nobody can ask about goes at the start.
+	// Logs of unknown instances are deleted when the server starts.
 	for _, name := range []string{"i-0123456789abcdef0.log", "i-0123456789abcdef0.log.new"} {
 		if err := os.WriteFile(filepath.Join(machines, "consoles", name), []byte("x"), 0o600); err != nil {
 			t.Fatal(err)
@@ -80,7 +80,7 @@ func TestConsoleOutputOutlivesItsInstance(t *testing.T) {
 	}
 }
 
-// TestInstanceTerminatesIfConsoleCannotBeSaved: an instance ends, too, when its console cannot be kept.
+// An instance terminates even if its console output cannot be saved.
 func TestInstanceTerminatesIfConsoleCannotBeSaved(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("e"))
 	f := &fixture{t: t, s: s, names: map[string]string{}}
@@ -99,7 +99,7 @@ func TestInstanceTerminatesIfConsoleCannotBeSaved(t *testing.T) {
 	if err := os.WriteFile(log, []byte("a line\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// A folder with something in it is where the file is to be written.
+	// A non-empty directory blocks the path of the file.
 	if err := os.MkdirAll(filepath.Join(machines, "consoles", id+".log.new", "x"), 0o700); err != nil {
 		t.Fatal(err)
 	}

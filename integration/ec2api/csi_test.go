@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// The calls of the EBS CSI driver for a volume's life, with the answers that it depends on: pkg/cloud/cloud.go of
-// kubernetes-sigs/aws-ebs-csi-driver at 429e202e.
+// These are the calls that the EBS CSI driver makes during the life of a volume, with the responses that it depends on:
+// pkg/cloud/cloud.go of kubernetes-sigs/aws-ebs-csi-driver at 429e202e.
 func TestCallsOfTheCSIDriver(t *testing.T) {
 	f := newFixture(t)
 	me := f.owner

@@ -1,4 +1,4 @@
-// Package ec2api tests the EC2 protocol of the real server, as clients of all ages see it: the current SDK for Go, boto3, boto
-// 2.49 with Version 2 signatures, both AWS CLIs, and requests written byte by byte. The server runs without a hypervisor, or with
-// instances that have no guests: what machines do is tested elsewhere. It has no code of its own outside of tests.
+// Package ec2api tests the EC2 protocol of the real server with old and new clients: the current SDK for Go, boto3,
+// boto 2.49 with Version 2 signatures, both AWS CLIs, and handwritten requests. The server runs without a hypervisor,
+// or with instances that have no guests; real VMs are tested in integration/ec2. The package contains only tests.
 package ec2api

@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// everything are the ids of what a configuration could leave behind.
+// everything returns the ids of all resources that a configuration could leave behind.
 func everything(t *testing.T, c *ec2.Client) []string {
 	t.Helper()
 	var out []string

@@ -20,7 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// fixture is an account with something of everything that EC2 has, another one with the like, and a user without permissions.
+// fixture is an account with every kind of EC2 resource, a second account with similar resources, and a user without
+// permissions.
 type fixture struct {
 	t                *testing.T
 	s                *harness.Server
@@ -28,7 +29,7 @@ type fixture struct {
 	eve              *wire.Signer // of another account
 	nobody           *wire.Signer // a user of the owner's account
 	names            map[string]string
-	describeRequests []string // requests that see everything
+	describeRequests []string // requests that together describe all resources
 }
 
 const (
@@ -53,14 +54,14 @@ func newFixture(t *testing.T) *fixture {
 	return f
 }
 
-// ownPrefix names the machines of this process in the daemon that all have in common.
+// ownPrefix returns a name prefix that distinguishes the VMs of this process from those of other tests.
 func ownPrefix(first string) string {
 	const letters = "abcdefghijklmnopqrstuvwxyz0123456789"
 	pid := os.Getpid()
 	return first + string(letters[pid%36]) + string(letters[pid/36%36])
 }
 
-// accountOf asks whose a key is.
+// accountOf returns the account to which a key belongs.
 func accountOf(t *testing.T, who *wire.Signer, s *harness.Server) string {
 	t.Helper()
 	r := post("Action=GetCallerIdentity&Version=2011-06-15")
@@ -77,7 +78,7 @@ func accountOf(t *testing.T, who *wire.Signer, s *harness.Server) string {
 	return account
 }
 
-// user makes a user with keys.
+// user creates a user with an access key.
 func (f *fixture) user(name, account string) *wire.Signer {
 	f.t.Helper()
 	access, secret := "AKIA"+strings.ToUpper(name)+"0000000000", name+"secretsecretsecretsecret0"
@@ -93,13 +94,13 @@ func (f *fixture) user(name, account string) *wire.Signer {
 	return &wire.Signer{Access: access, Secret: secret, Region: f.s.Region, Service: "ec2"}
 }
 
-// image brings in an empty disk, for instances without guests.
+// image imports an empty disk, for instances without guests.
 func (f *fixture) image() {
 	f.t.Helper()
 	f.names["image"] = importEmpty(f.t, f.s)
 }
 
-// object puts a disk into S3 and imports it, in a task that ends.
+// object puts a disk into S3 and imports it, which leaves a finished import task.
 func (f *fixture) object() {
 	t, ctx := f.t, f.t.Context()
 	t.Helper()
@@ -126,14 +127,14 @@ func (f *fixture) object() {
 	}
 }
 
-// mine makes the owner's things.
+// mine creates the owner's resources.
 func (f *fixture) mine() {
 	t, n := f.t, f.names
 	t.Helper()
 	c, ctx := client(f.s, f.owner.Access, f.owner.Secret), t.Context()
 	n["placement"] = *ok[ec2.CreatePlacementGroupOutput](t)(c.CreatePlacementGroup(ctx, &ec2.CreatePlacementGroupInput{GroupName: aws.String("there"), Strategy: "cluster"})).PlacementGroup.GroupId
 	n["key"] = *ok[ec2.CreateKeyPairOutput](t)(c.CreateKeyPair(ctx, &ec2.CreateKeyPairInput{KeyName: aws.String("there"), KeyType: types.KeyTypeEd25519})).KeyPairId
-	for i, name := range []string{"vpc", "vpc2", "vpc3", "vpc4"} { // with the default one as many as the quota has
+	for i, name := range []string{"vpc", "vpc2", "vpc3", "vpc4"} { // with the default VPC, these fill the quota
 		n[name] = *ok[ec2.CreateVpcOutput](t)(c.CreateVpc(ctx, &ec2.CreateVpcInput{CidrBlock: aws.String(fmt.Sprintf("10.%d.0.0/16", 50+i))})).Vpc.VpcId
 	}
 	subnet := func(name, vpc, cidr string) {
@@ -160,12 +161,12 @@ func (f *fixture) mine() {
 	n["rule"] = allow("sg", open)
 	allow("sg2", of)
 	many := tcp
-	for i := range 60 { // as many as the quota has
+	for i := range 60 { // fills the quota
 		many.IpRanges = append(many.IpRanges, types.IpRange{CidrIp: aws.String(fmt.Sprintf("10.0.%d.0/24", i))})
 	}
 	allow("sg3", many)
 
-	for _, name := range []string{"igw", "igw2", "igw3", "igw4"} { // with the default VPC's as many as the quota has
+	for _, name := range []string{"igw", "igw2", "igw3", "igw4"} { // with the default VPC's gateway, these fill the quota
 		n[name] = *ok[ec2.CreateInternetGatewayOutput](t)(c.CreateInternetGateway(ctx, &ec2.CreateInternetGatewayInput{})).InternetGateway.InternetGatewayId
 	}
 	ok[ec2.AttachInternetGatewayOutput](t)(c.AttachInternetGateway(ctx, &ec2.AttachInternetGatewayInput{InternetGatewayId: aws.String(n["igw"]), VpcId: aws.String(n["vpc"])}))
@@ -193,7 +194,8 @@ func (f *fixture) mine() {
 	n["dopt2"] = *ok[ec2.CreateDhcpOptionsOutput](t)(c.CreateDhcpOptions(ctx, &ec2.CreateDhcpOptionsInput{
 		DhcpConfigurations: []types.NewDhcpConfiguration{{Key: aws.String("domain-name"), Values: []string{"example.net"}}}})).DhcpOptions.DhcpOptionsId
 	ok[ec2.AssociateDhcpOptionsOutput](t)(c.AssociateDhcpOptions(ctx, &ec2.AssociateDhcpOptionsInput{DhcpOptionsId: aws.String(n["dopt"]), VpcId: aws.String(n["vpc3"])}))
-	// All addresses in this subnet are named. One that the server chose could be one that a test needs to be free.
+	// All addresses in this subnet are explicit, because the server might choose an address that a test needs to be
+	// free.
 	n["secondary"] = "10.50.1.11"
 	for name, addresses := range map[string][2]string{"eni": {"10.50.1.10", n["secondary"]}, "eni2": {"10.50.1.20", "10.50.1.21"}} {
 		n[name] = *ok[ec2.CreateNetworkInterfaceOutput](t)(c.CreateNetworkInterface(ctx, &ec2.CreateNetworkInterfaceInput{SubnetId: aws.String(n["subnet"]), Groups: []string{n["sg"]},
@@ -201,7 +203,7 @@ func (f *fixture) mine() {
 		})).NetworkInterface.NetworkInterfaceId
 	}
 	ok[ec2.CreateNetworkInterfaceOutput](t)(c.CreateNetworkInterface(ctx, &ec2.CreateNetworkInterfaceInput{SubnetId: aws.String(n["full"]), SecondaryPrivateIpAddressCount: aws.Int32(10)}))
-	for i := range 5 { // as many as the quota has
+	for i := range 5 { // fills the quota
 		a := ok[ec2.AllocateAddressOutput](t)(c.AllocateAddress(ctx, &ec2.AllocateAddressInput{}))
 		n[fmt.Sprint("eipalloc", i)], n[fmt.Sprint("public", i)] = *a.AllocationId, *a.PublicIp
 	}
@@ -212,7 +214,7 @@ func (f *fixture) mine() {
 	f.template(c, "lt")
 }
 
-// defaults notes what an account begins with.
+// defaults records the ids of the resources that a new account has.
 func (f *fixture) defaults(c *ec2.Client, prefix string) {
 	t, n, ctx := f.t, f.names, f.t.Context()
 	t.Helper()
@@ -223,7 +225,7 @@ func (f *fixture) defaults(c *ec2.Client, prefix string) {
 	n[prefix+"sgdefault"] = *ok[ec2.DescribeSecurityGroupsOutput](t)(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{Filters: in})).SecurityGroups[0].GroupId
 }
 
-// instances makes one of each state.
+// instances creates an instance in each state.
 func (f *fixture) instances(c *ec2.Client) {
 	t, n, ctx := f.t, f.names, f.t.Context()
 	t.Helper()
@@ -235,7 +237,7 @@ func (f *fixture) instances(c *ec2.Client) {
 			in.InstanceType, in.ClientToken = types.InstanceTypeM5Large, aws.String("once")
 			in.DisableApiTermination, in.DisableApiStop = aws.Bool(true), aws.Bool(true)
 		}
-		if name == "gone" { // and leaves a volume
+		if name == "gone" { // this instance leaves a volume behind
 			in.ClientToken = aws.String("ended")
 			in.BlockDeviceMappings = []types.BlockDeviceMapping{{DeviceName: aws.String("/dev/sdf"), Ebs: &types.EbsBlockDevice{VolumeSize: aws.Int32(1), DeleteOnTermination: aws.Bool(false)}}}
 		}
@@ -255,7 +257,7 @@ func (f *fixture) instances(c *ec2.Client) {
 	})
 }
 
-// await waits until instances are in their states.
+// await waits until the instances are in the wanted states.
 func (f *fixture) await(c *ec2.Client, want map[string]types.InstanceStateName) {
 	f.t.Helper()
 	deadline := time.Now().Add(time.Minute)
@@ -275,7 +277,7 @@ func (f *fixture) await(c *ec2.Client, want map[string]types.InstanceStateName) 
 
 // terminateAll terminates the instances of an account.
 func (f *fixture) terminateAll(c *ec2.Client) {
-	ctx := context.WithoutCancel(f.t.Context()) // which is over in a cleanup
+	ctx := context.WithoutCancel(f.t.Context()) // the test's context is canceled before cleanups run
 	out, err := c.DescribeInstances(ctx, &ec2.DescribeInstancesInput{Filters: []types.Filter{filter("instance-state-name", "pending", "running", "stopping", "stopped")}})
 	if err != nil {
 		f.t.Error(err)
@@ -303,7 +305,7 @@ func (f *fixture) terminateAll(c *ec2.Client) {
 	f.t.Error("instances are left")
 }
 
-// others makes things of the other account: the owner must not see them.
+// others creates the resources of the other account, which the owner must not see.
 func (f *fixture) others() {
 	t, n, ctx := f.t, f.names, f.t.Context()
 	t.Helper()
@@ -327,7 +329,7 @@ func (f *fixture) others() {
 	n["eve.eipassoc"] = *ok[ec2.AssociateAddressOutput](t)(c.AssociateAddress(ctx, &ec2.AssociateAddressInput{AllocationId: a.AllocationId, NetworkInterfaceId: aws.String(n["eve.eni"])})).AssociationId
 }
 
-// quiet waits until nothing changes by itself any more, and notes what sees everything.
+// quiet waits until no resource changes by itself any more, and records the requests that describe all resources.
 func (f *fixture) quiet() {
 	t := f.t
 	t.Helper()
@@ -356,7 +358,7 @@ func (f *fixture) quiet() {
 		t.Fatalf("only %d looks", len(f.describeRequests))
 	}
 	deadline := time.Now().Add(time.Minute)
-	for before := f.state(t); ; { // instances are checked for some seconds
+	for before := f.state(t); ; { // the status checks of new instances take some seconds
 		time.Sleep(time.Second)
 		now := f.state(t)
 		if now == before && !strings.Contains(now, "initializing") {
@@ -369,7 +371,7 @@ func (f *fixture) quiet() {
 	}
 }
 
-// importEmpty brings in an empty disk, for instances without guests.
+// importEmpty imports an empty disk, for instances without guests.
 func importEmpty(t *testing.T, s *harness.Server, flags ...string) string {
 	t.Helper()
 	disk := t.TempDir() + "/disk.raw"

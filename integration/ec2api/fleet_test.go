@@ -7,10 +7,10 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2"
 )
 
-// fleetLife checks that a fleet is kept over a kill, and that only who may terminate its instances can delete it.
+// fleetLife checks that a fleet survives a kill, and that only a caller who may terminate its instances can delete it.
 func (f *fixture) fleetLife(t *testing.T) {
 	c, ctx := root(f.s), t.Context()
-	f.terminateAll(c) // for the quota
+	f.terminateAll(c) // to stay within the quota
 	id := f.made(f.owner, "CreateFleet&Type=instant&"+fleetOf+"2&TagSpecification.1.ResourceType=fleet&TagSpecification.1.Tag.1.Key=A&TagSpecification.1.Tag.1.Value=a", "fleetId")
 	f.made(f.owner, "CreateTags&Tag.1.Key=B&Tag.1.Value=b&ResourceId.1="+id, "")
 	f.s.Kill()

@@ -56,7 +56,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 					t.Errorf("the value of %s is missing", *tg.Key)
 				}
 			}
-			// An imported key has another fingerprint when it is RSA, the same when it is ED25519.
+			// Importing a key gives it a different fingerprint if it is RSA, and the same fingerprint if it is ED25519.
 			imported := ok[ec2.ImportKeyPairOutput](t)(c.ImportKeyPair(ctx, &ec2.ImportKeyPairInput{
 				KeyName: aws.String("imported " + string(kind)), PublicKeyMaterial: []byte(*got.PublicKey),
 			}))
@@ -68,7 +68,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 		if len(all) != 1 || *all[0].KeyName != "rsa" {
 			t.Errorf("DescribeKeyPairs with wildcards returned %+v, want only the pair rsa", all)
 		}
-		for range 2 { // that it is gone already is a success
+		for range 2 { // deleting it a second time succeeds too
 			ok[ec2.DeleteKeyPairOutput](t)(c.DeleteKeyPair(ctx, &ec2.DeleteKeyPairInput{KeyName: aws.String("rsa")}))
 		}
 		_, err := c.DescribeKeyPairs(ctx, &ec2.DescribeKeyPairsInput{KeyNames: []string{"rsa"}})
@@ -87,7 +87,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 		if n := len(ok[ec2.DescribeSubnetsOutput](t)(c.DescribeSubnets(ctx, &ec2.DescribeSubnetsInput{Filters: []types.Filter{filter("tag:Team", "a")}})).Subnets); n != 2 {
 			t.Errorf("%d subnets", n)
 		}
-		// Only the tags whose value is the empty one; then by key.
+		// First delete only the tags with an empty value, then delete by key.
 		ok[ec2.DeleteTagsOutput](t)(c.DeleteTags(ctx, &ec2.DeleteTagsInput{Resources: ids, Tags: []types.Tag{tag("Team", ""), tag("Stage", "")}}))
 		ok[ec2.DeleteTagsOutput](t)(c.DeleteTags(ctx, &ec2.DeleteTagsInput{Resources: ids[:1], Tags: []types.Tag{{Key: aws.String("Team")}}}))
 		pages := ec2.NewDescribeTagsPaginator(c, &ec2.DescribeTagsInput{MaxResults: aws.Int32(5), Filters: []types.Filter{filter("resource-type", "subnet", "vpc")}})
@@ -160,7 +160,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 	})
 }
 
-// TestAcknowledgedChangesSurviveAKill: what was answered is there after a kill.
+// Changes that the server has acknowledged are still there after a kill.
 func TestAcknowledgedChangesSurviveAKill(t *testing.T) {
 	s := start(t)
 	c, ctx := root(s), t.Context()

@@ -10,7 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestCLIDescribesInstances: the describe commands of both generations of the AWS CLI, with filters, queries and pages.
+// TestCLIDescribesInstances runs the describe commands of both major versions of the AWS CLI, with filters, queries and
+// pages.
 func TestCLIDescribesInstances(t *testing.T) {
 	s := startTest(t)
 	image := importEmpty(t, s)

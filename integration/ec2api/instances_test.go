@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestBotoManagesInstances: instances by boto3 and boto, with every filter that is documented.
+// TestBotoManagesInstances uses instances through boto3 and boto, with every documented filter.
 func TestBotoManagesInstances(t *testing.T) {
 	s := startTest(t)
 	image := importEmpty(t, s)

@@ -16,9 +16,10 @@ var (
 	varying     = regexp.MustCompile(`(?i)<requestId>[^<]*|[0-9a-f]{17}|[0-9]{12}|20[0-9-]{8}T[0-9:.]+Z`)
 )
 
-// TestAccountsAreIsolated: a second account that has the same things sends every request of the tables of refusals, which every built
-// action must have. Each id in a request is replaced by that of the first account's thing: one at a time, and all together. The
-// answer is the same as for an id that does not exist, it shows nothing of the first account, and nothing there changes.
+// A second account with the same kinds of resources sends every request of the refusal tables, which cover every built
+// action. Each id in a request is replaced by the id of the first account's resource: one at a time, and all together.
+// The response must be the same as for an id that does not exist, must reveal nothing of the first account, and nothing
+// in that account may change.
 func TestAccountsAreIsolated(t *testing.T) {
 	victim := newFixture(t)
 	victim.disks()

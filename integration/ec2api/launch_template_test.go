@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// template makes a launch template with the name web.
+// template creates a launch template with the name web.
 func (f *fixture) template(c *ec2.Client, place string) {
 	f.t.Helper()
 	f.names[place] = *ok[ec2.CreateLaunchTemplateOutput](f.t)(c.CreateLaunchTemplate(f.t.Context(), &ec2.CreateLaunchTemplateInput{
@@ -51,7 +51,7 @@ func TestLaunchTemplates(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Run("permissions", f.templatePermissions)
-	f.terminateAll(c) // for the quota
+	f.terminateAll(c) // to stay within the quota
 	origin := "aws:ec2launchtemplate:id=" + id + " aws:ec2launchtemplate:version="
 
 	t.Run("a request overrides its template", func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestLaunchTemplates(t *testing.T) {
 	})
 }
 
-// templatePermissions checks that a template gives no rights. Its second version has a role, a subnet and tags.
+// templatePermissions checks that a template grants no permissions. Its second version has a role, a subnet and tags.
 func (f *fixture) templatePermissions(t *testing.T) {
 	const (
 		run    = "RunInstances&MinCount=1&MaxCount=1&LaunchTemplate.LaunchTemplateName=web"

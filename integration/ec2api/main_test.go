@@ -29,8 +29,8 @@ func start(t *testing.T) *harness.Server {
 	return harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}})
 }
 
-// client retries, as by default: against a server that answers faster than it, net/http now and then finds the request's body
-// closed by the SDK while it looks for the end of it, and drops the connection.
+// client returns a client with the default retries. They are needed: when the server responds very quickly, the SDK
+// sometimes closes the request body while net/http is still checking for its end, and net/http drops the connection.
 func client(s *harness.Server, access, secret string) *ec2.Client {
 	return ec2.New(ec2.Options{
 		Region: s.Region, BaseEndpoint: aws.String(s.Endpoint), RetryMaxAttempts: 5,

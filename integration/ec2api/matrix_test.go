@@ -8,9 +8,10 @@ import (
 	"testing"
 )
 
-// parameters are those at the top of an action's request, as the decoders that are made of AWS's model read them.
+// parameters are the top-level parameters of an action's request, as read by the decoders that are generated from AWS's
+// model.
 type parameters struct {
-	kinds    map[string]string // of each: String, Bool, Int, Strings, …
+	kinds    map[string]string // the type of each parameter: String, Bool, Int, Strings, …
 	required []string
 }
 
@@ -49,9 +50,9 @@ func readParameters(t *testing.T) map[string]*parameters {
 	return out
 }
 
-// broken are requests with one parameter that has not the form of its type, beside what is good.
+// broken returns requests that add one parameter with a value of the wrong type to the good parameters.
 func (p *parameters) broken(good string) []bad {
-	if p == nil { // a question that is not built: ec2api/model has the tests of those
+	if p == nil { // an action that always returns an empty result: ec2api/model tests those
 		return nil
 	}
 	var out []bad
@@ -66,7 +67,7 @@ func (p *parameters) broken(good string) []bad {
 	}
 	for name, kind := range p.kinds {
 		switch {
-		case name == "DryRun": // which TestInvalidRequestsChangeNothing knows
+		case name == "DryRun": // covered by TestInvalidRequestsChangeNothing
 		case kind == "Bool" || kind == "Int":
 			out = append(out, bad{beside(name, "perhaps"), "InvalidParameterValue", ""})
 		case name == "ClientToken":
@@ -76,7 +77,7 @@ func (p *parameters) broken(good string) []bad {
 	return out
 }
 
-// blank are the parameters that an action has beside those that are good, without values.
+// blank returns the action's parameters that are not in good, with empty values.
 func (p *parameters) blank(good string) string {
 	var out strings.Builder
 	for name := range p.kinds {
@@ -87,14 +88,14 @@ func (p *parameters) blank(good string) string {
 	return out.String()
 }
 
-// idParameters are the kinds of ids, by the names of the parameters that take them.
+// idParameters are the names of the parameters that take resource ids.
 var idParameters = map[string]bool{
 	"InstanceId": true, "ImageId": true, "VolumeId": true, "VpcId": true, "SubnetId": true, "GroupId": true, "SecurityGroupId": true,
 	"SecurityGroupRuleId": true, "NetworkInterfaceId": true, "RouteTableId": true, "InternetGatewayId": true, "NetworkAclId": true,
 	"DhcpOptionsId": true, "AllocationId": true, "AssociationId": true, "KeyPairId": true, "ImportTaskId": true, "GatewayId": true,
 }
 
-// noID are parameters of ids that go another way, and why.
+// noID lists the id parameters that are exempt from the usual checks, with the reason.
 var noID = map[string]string{
 	"DescribeImportSnapshotTasks ImportTaskId": "EC2 has one code for both",
 
@@ -103,14 +104,15 @@ var noID = map[string]string{
 	"ReplaceRoute InstanceId": "routes to instances are not built", "ReplaceRoute NetworkInterfaceId": "routes to interfaces are not built",
 }
 
-// The codes of what is over a quota, in the wrong state or in use, and of what contradicts itself.
+// The error codes for an exceeded quota, for a resource in the wrong state or in use, and for contradictory parameters.
 var (
 	quotaCode    = regexp.MustCompile(`LimitExceeded$|^ResourceCountExceeded$|^InsufficientFreeAddresses`)
 	stateCode    = regexp.MustCompile(`State$|InUse$|^DependencyViolation$|^OperationNotPermitted$|^Resource\.Already|NotAttached$|^CannotDelete$|^UnsupportedHibernation|Terminated$|is currently in use`)
 	conflictCode = regexp.MustCompile(`^InvalidParameterCombination$|^InvalidParameterDependency$|\.Duplicate$|AlreadyExists|Conflict$|^IdempotentParameterMismatch$|DuplicateInstanceId$`)
 )
 
-// What has quotas, needs a state of what is there, and can be contradicted, beside what the model tells.
+// The actions that have quotas, that require a resource to be in some state, and whose parameters can contradict each
+// other. The model does not say this.
 var (
 	limited = names(`RunInstances AllocateAddress CreateVpc CreateInternetGateway AuthorizeSecurityGroupIngress AuthorizeSecurityGroupEgress CreateNetworkInterface
 		AssignPrivateIpAddresses CreateTags`)
@@ -128,10 +130,10 @@ var (
 		CreateVolume ModifyVolume CreateImage CopyImage`)
 )
 
-// TestRefusalsAreComplete: every action that is built has rows of each kind of bad input that it can be sent: by the model, what
-// is required and missed, and ids that are malformed and of nothing; pages, tags and attributes; by the lists above, what is over a
-// quota, in a wrong state or contradictory. (TestInvalidRequestsChangeNothing makes those of ids that are not owned, of types, of client tokens,
-// unknown parameters, filters and permissions for every action by itself.)
+// Every built action must have table rows for each kind of bad input that it can receive. The model determines the rows
+// for missing required parameters, malformed and nonexistent ids, pages, tags and attributes. The lists above determine
+// the rows for quotas, wrong states and contradictions. (TestInvalidRequestsChangeNothing generates the cases for other
+// accounts' ids, types, client tokens, unknown parameters, filters and permissions.)
 func TestRefusalsAreComplete(t *testing.T) {
 	built, _ := actions(t)
 	empty, requests := emptyActions(t), readParameters(t)
@@ -145,7 +147,7 @@ func TestRefusalsAreComplete(t *testing.T) {
 			t.Errorf("%s has no request", action)
 			continue
 		}
-		good := map[string]bool{} // the parameters of what is good; true are those that can be missed
+		good := map[string]bool{} // the parameters of the good request; true if leaving one out is an error
 		for _, part := range strings.Split(r.good, "&") {
 			name, _, _ := strings.Cut(part, "=")
 			required, _ := strings.CutPrefix(name, "?")
@@ -189,8 +191,8 @@ func TestRefusalsAreComplete(t *testing.T) {
 	}
 }
 
-// TestCodesHaveSources: no row expects a code that nobody knows of AWS, but those few that testdata/codes.txt tells are made up
-// after the others.
+// Every expected error code has a source that shows that AWS uses it, except for the few that testdata/codes.txt marks
+// as modeled on other codes.
 func TestCodesHaveSources(t *testing.T) {
 	text, err := os.ReadFile("testdata/codes.txt")
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// An image that cannot be warmed says why.
+// An image that cannot be warmed reports the reason.
 func TestFailedFastLaunchReportsItsReason(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("w"))
 	image := importEmpty(t, s)
@@ -22,7 +22,7 @@ func TestFailedFastLaunchReportsItsReason(t *testing.T) {
 	same(t, image+" enabling-failed Test instances have no guests", *got.ImageId, got.State, *got.StateTransitionReason)
 }
 
-// A forced stop makes an ordinary stopped instance of one that is hibernated.
+// A forced stop turns a hibernated instance into an ordinary stopped instance.
 func TestForcedStopDropsMemory(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("h"))
 	c, ctx := root(s), t.Context()

@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// TestRareLaunchOptionsRoundTrip: what SDKs and Terraform's provider send of options that are seldom looked at is known, and comes back.
+// The rarely used options that SDKs and Terraform's provider send are accepted, and are returned in descriptions.
 func TestRareLaunchOptionsRoundTrip(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("o"))
 	image := importEmpty(t, s)

@@ -10,7 +10,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// policy gives the user without permissions one policy, in place of the one before.
+// policy replaces the policy of the user who otherwise has no permissions.
 func (f *fixture) policy(t *testing.T, statements ...string) {
 	t.Helper()
 	text := `{"Version": "2012-10-17", "Statement": [` + f.fillPolicy(strings.Join(statements, ", ")) + `]}`
@@ -19,7 +19,7 @@ func (f *fixture) policy(t *testing.T, statements ...string) {
 	}
 }
 
-// fillPolicy puts ids into the places <name> of a policy, and ARN, the beginning of all ARNs of the account.
+// fillPolicy replaces each <name> in a policy by that resource's id, and ARN by the prefix of the account's ARNs.
 func (f *fixture) fillPolicy(text string) string {
 	text = strings.ReplaceAll(text, "ARN:", "arn:aws:ec2:us-east-1:"+f.names["account"]+":")
 	for name, value := range f.names {
@@ -45,11 +45,11 @@ func statement(effect, action, resource string, conditions ...string) string {
 	return s + "}"
 }
 
-// launchRights are what a launch needs beside the instance.
+// launchRights are the permissions that a launch needs on resources other than the instance.
 var launchRights = allow("ec2:RunInstances", "ARN:subnet/* ARN:security-group/* ARN:network-interface/* ARN:volume/* ARN:key-pair/* arn:aws:ec2:us-east-1::image/*")
 
-// TestPoliciesApplyToResourcesAndTags: policies are about single resources, their tags and what a request asks for, as AWS's Service Authorization
-// Reference has it. Allowed calls are dry runs, so that every case finds the same.
+// Policies apply to single resources, their tags and the parameters of a request, as in AWS's Service Authorization
+// Reference. Allowed calls are dry runs, so that every case starts from the same state.
 func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 	f := newFixture(t)
 	c := root(f.s)
@@ -79,7 +79,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 			"TerminateInstances&InstanceId.1={running}":                            allowed,
 			"StopInstances&InstanceId.1={kept}":                                    denied,
 			"StopInstances&InstanceId.1={running}&InstanceId.2={kept}":             denied, // all or none
-			"StopInstances&InstanceId.1=i-0123456789abcdef0":                       denied, // and not: NotFound
+			"StopInstances&InstanceId.1=i-0123456789abcdef0":                       denied, // denied rather than NotFound
 			"RebootInstances&InstanceId.1={running}":                               denied,
 			"DescribeInstances":                                                    denied,
 			"ModifyInstanceAttribute&InstanceId={running}&EbsOptimized.Value=true": denied,
@@ -87,7 +87,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 		{"instances with a tag", []string{allow("ec2:*", "*", blue)}, map[string]string{
 			"RebootInstances&InstanceId.1={running}":                                 allowed,
 			"StartInstances&InstanceId.1={stopped}":                                  denied,
-			"DescribeInstances":                                                      denied, // which has no resource, and so no tags
+			"DescribeInstances":                                                      denied, // this action has no resource, and so no tags
 			"ModifyVpcAttribute&VpcId={vpc2}&EnableDnsHostnames.Value=true":          denied,
 			"DeleteKeyPair&KeyPairId={key}":                                          allowed,
 			"DeleteKeyPair&KeyName=there":                                            allowed,
@@ -127,7 +127,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 			allow("ec2:RunInstances", "ARN:subnet/*", `"ArnEquals": {"ec2:Vpc": "ARN:vpc/<vpc>"}`)}, map[string]string{
 			run: allowed,
 			strings.Replace(run, "&SubnetId={subnet2}&SecurityGroupId.1={sg}", "&SubnetId={subnet3}", 1): denied,
-			strings.Replace(run, "&SubnetId={subnet2}&SecurityGroupId.1={sg}", "", 1):                    denied, // the default VPC's
+			strings.Replace(run, "&SubnetId={subnet2}&SecurityGroupId.1={sg}", "", 1):                    denied, // would use the default VPC's subnet and group
 			run + "&KeyName=there": denied,
 		}},
 		{"launches with tags", []string{launchRights, allow("ec2:RunInstances", "ARN:instance/*", `"StringEquals": {"aws:RequestTag/Team": "blue"}`),
@@ -206,7 +206,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 			"DisassociateRouteTable&AssociationId={rtbassoc}":                                allowed,
 			"CreateRoute&RouteTableId={rtb2}&DestinationCidrBlock=0.0.0.0/0&GatewayId={igw}": denied,
 			"DisassociateAddress&AssociationId={eipassoc}":                                   allowed,
-			"DisassociateAddress&PublicIp={public1}":                                         "InvalidParameterValue", // which is beyond the permission
+			"DisassociateAddress&PublicIp={public1}":                                         "InvalidParameterValue", // the permission check has passed
 			"ReleaseAddress&AllocationId={eipalloc2}":                                        denied,
 			"ReleaseAddress&PublicIp={public2}":                                              denied,
 			"DeleteNetworkAclEntry&NetworkAclId={acl}&Egress=false&RuleNumber=100":           allowed,
@@ -251,7 +251,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 			f.policy(t, tc.statements...)
 			for form, want := range tc.calls {
 				reply, a := f.ask(t, f.nobody, f.fill(t, "Action="+form+"&DryRun=true"))
-				if strings.Contains(form, "ModifyVpcAttribute") { // it has no DryRun
+				if strings.Contains(form, "ModifyVpcAttribute") { // this action has no DryRun
 					reply, a = f.ask(t, f.nobody, f.fill(t, "Action="+form))
 				}
 				if a.Code != want {
@@ -260,7 +260,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 			}
 		})
 	}
-	// A placement group leads a launch into a zone that it does not name.
+	// A placement group can put a launch into a zone that the request does not name.
 	f.policy(t, all)
 	for _, form := range []string{"CreatePlacementGroup&GroupName=near&Strategy=cluster", plain + "&Placement.GroupName=near&Placement.AvailabilityZone=us-east-1b"} {
 		if _, a := f.ask(t, f.nobody, f.fill(t, "Action="+form)); a.Code != "" {
@@ -271,7 +271,7 @@ func TestPoliciesApplyToResourcesAndTags(t *testing.T) {
 	if _, a := f.ask(t, f.nobody, f.fill(t, "Action="+plain+"&Placement.GroupName=near")); a.Code != denied {
 		t.Errorf("a launch into a zone that is denied: %+v", a)
 	}
-	// The refusal says who may not do what to what, and why.
+	// The error message names the caller, the action, the resource and the reason.
 	f.policy(t, allow("ec2:StopInstances", "ARN:instance/<running>"))
 	for _, tc := range []struct{ form, says string }{
 		{"StopInstances&InstanceId.1={kept}", "You are not authorized to perform this operation. User: arn:aws:iam::<account>:user/nobody is not authorized to perform: ec2:StopInstances on resource: ARN:instance/<kept> because no identity-based policy allows the ec2:StopInstances action"},

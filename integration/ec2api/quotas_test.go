@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestQuotasAreEnforced fills each quota, with the numbers that are configured, and asks for one more.
+// TestQuotasAreEnforced fills each quota up to its configured limit, and requests one more resource.
 func TestQuotasAreEnforced(t *testing.T) {
 	args := []string{"--hypervisor", "off"}
 	for _, q := range strings.Fields(`vpcs=3 cidrs-per-vpc=2 subnets-per-vpc=2 security-groups-per-vpc=2 rules-per-security-group=2 security-groups-per-interface=1
@@ -21,7 +21,7 @@ func TestQuotasAreEnforced(t *testing.T) {
 	f := &fixture{t: t, s: s, names: map[string]string{}}
 	f.owner = &wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region, Service: "ec2"}
 	f.defaults(root(s), "")
-	made := func(form, element, name string) { // what is within the quota, and its id
+	made := func(form, element, name string) { // creates a resource within the quota and records its id
 		t.Helper()
 		reply, a := f.ask(t, f.owner, f.fill(t, form))
 		if a.Code != "" {
@@ -52,7 +52,7 @@ func TestQuotasAreEnforced(t *testing.T) {
 	full("AuthorizeSecurityGroupIngress&GroupId={sg}"+rule(1, 2)+rule(2, 3), "RulesPerSecurityGroupLimitExceeded", "The maximum number of rules per security group has been reached.")
 	made("Action=AuthorizeSecurityGroupIngress&GroupId={sg}"+rule(1, 2), "securityGroupRuleId", "rule")
 	full("AuthorizeSecurityGroupIngress&GroupId={sg}"+rule(1, 3), "RulesPerSecurityGroupLimitExceeded", "")
-	made("Action=AuthorizeSecurityGroupEgress&GroupId={sg}"+rule(1, 3), "securityGroupRuleId", "rule") // each direction counts by itself
+	made("Action=AuthorizeSecurityGroupEgress&GroupId={sg}"+rule(1, 3), "securityGroupRuleId", "rule") // each direction has its own quota
 	full("CreateNetworkInterface&SubnetId={subnet}&SecurityGroupId.1={sg}&SecurityGroupId.2={sg2}", "SecurityGroupsPerInterfaceLimitExceeded", "The maximum number of security groups per interface has been reached.")
 	made("Action=CreateNetworkInterface&SubnetId={subnet}", "networkInterfaceId", "eni")
 	full("ModifyNetworkInterfaceAttribute&NetworkInterfaceId={eni}&SecurityGroupId.1={sg}&SecurityGroupId.2={sg2}", "SecurityGroupsPerInterfaceLimitExceeded", "")
@@ -64,7 +64,7 @@ func TestQuotasAreEnforced(t *testing.T) {
 	full("AllocateAddress", "AddressLimitExceeded", "The maximum number of addresses has been reached.")
 	made("Action=CreateInternetGateway", "internetGatewayId", "igw") // the default VPC has another
 	full("CreateInternetGateway", "InternetGatewayLimitExceeded", "The maximum number of internet gateways has been reached.")
-	made("Action=CreateRouteTable&VpcId={vpc}", "routeTableId", "rtb") // beside the main one
+	made("Action=CreateRouteTable&VpcId={vpc}", "routeTableId", "rtb") // besides the main route table
 	full("CreateRouteTable&VpcId={vpc}", "RouteTableLimitExceeded", "")
 	made("Action=AttachInternetGateway&InternetGatewayId={igw}&VpcId={vpc}", "return", "")
 	made("Action=CreateRoute&RouteTableId={rtb}&DestinationCidrBlock=0.0.0.0/0&GatewayId={igw}", "return", "")

@@ -22,7 +22,7 @@ func names(list string) map[string]bool {
 	return out
 }
 
-// noTags is a tag specification that goes wrong in each way.
+// badTags returns requests with each kind of invalid tag specification.
 func badTags(good, kind string) []bad {
 	const spec = "&TagSpecification.1.ResourceType="
 	return []bad{
@@ -36,7 +36,7 @@ func badTags(good, kind string) []bad {
 	}
 }
 
-// badPages are pages that cannot be.
+// badPages returns requests with invalid pagination parameters.
 func badPages(least, most string) []bad {
 	return []bad{
 		{"NextToken=nonsense", "InvalidNextToken", ""},
@@ -63,7 +63,7 @@ func many(format string) string {
 	return strings.Join(all, "&")
 }
 
-// manyTags are more than a resource may have.
+// manyTags returns more tags than a resource may have.
 func manyTags() string {
 	var b strings.Builder
 	for i := range 51 {
@@ -107,7 +107,8 @@ var basicRefusals = map[string]refusals{
 		{"KeyName=new&PublicKeyMaterial=%2A", "InvalidParameterValue", ""},
 		{"KeyName=new&PublicKeyMaterial=aGVsbG8%3D", "InvalidKey.Format", "Key is not in valid OpenSSH public key format"},
 	})},
-	// Terraform and Packer delete what may be gone: that it is, is a success, also when it is another account's.
+	// Terraform and Packer delete key pairs that may be gone already. That succeeds, also if the id belongs to another
+	// account.
 	"DeleteKeyPair": {good: "KeyPairId={key}", absent: map[string]string{"*": ""}, rows: []bad{
 		{"KeyPairId=there", "InvalidKeyPair.Malformed", ""},
 		{"KeyPairId={key}&KeyName=there", "InvalidParameterCombination", ""},
@@ -136,5 +137,5 @@ var basicRefusals = map[string]refusals{
 	}},
 }
 
-// publicKey is one in OpenSSH's form, coded for the wire.
+// publicKey is a public key in OpenSSH's format, encoded for the wire.
 const publicKey = "c3NoLWVkMjU1MTkgQUFBQUMzTnphQzFsWkRJMU5URTVBQUFBSUo5ejRYTDR5VC9sc2d3dEVydFVKN0EwdDVvaDBHcklXejUra3AwWFlkWjAgeEB5Cg%3D%3D"

@@ -8,7 +8,7 @@ import (
 
 const launch = "ImageId={image}&MinCount=1&MaxCount=1&InstanceType=t3.nano"
 
-// launches are forms beside those parameters.
+// launches adds the common parameters of a launch to each request.
 func launches(list []bad) []bad {
 	for i := range list {
 		list[i].form = launch + "&" + list[i].form
@@ -16,12 +16,13 @@ func launches(list []bad) []bad {
 	return list
 }
 
-// userData is that much, coded for the wire.
+// userData returns n bytes of user data, encoded for the wire.
 func userData(n int) string {
 	return "UserData=" + url.QueryEscape(base64.StdEncoding.EncodeToString(make([]byte, n)))
 }
 
-// badStates are what the actions on instances refuse of states and of instances that are not there, none or all.
+// badStates adds to list the requests that every action on instances refuses as a whole, because an id is unknown or
+// malformed.
 func badStates(list ...bad) []bad {
 	return append(list, bad{"InstanceId.1={running}&InstanceId.2=i-0123456789abcdef0", "InvalidInstanceID.NotFound", "The instance ID 'i-0123456789abcdef0' does not exist"},
 		bad{"InstanceId.1=i-0123456789abcdef0&InstanceId.2=i-0123456789abcdef1", "InvalidInstanceID.NotFound", "The instance IDs 'i-0123456789abcdef0, i-0123456789abcdef1' do not exist"},
@@ -184,7 +185,7 @@ var computeRefusals = map[string]refusals{
 		{"InstanceId={running}&Attribute=colour", "InvalidParameterValue", ""},
 	}},
 	"DescribeInstanceCreditSpecifications": {good: "?InstanceId.1={running}", rows: badStates(badPages("4", "1001")...)},
-	// What is wrong with one instance is in the answer.
+	// Errors for single instances are reported inside the response.
 	"ModifyInstanceCreditSpecification": {good: "InstanceCreditSpecification.1.InstanceId={running}&InstanceCreditSpecification.1.CpuCredits=standard",
 		malformed: map[string]string{"*": ""}, absent: map[string]string{"*": ""}, rows: []bad{
 			{"", "MissingParameter", ""},

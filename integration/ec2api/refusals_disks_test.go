@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// made sends a request that must succeed, and returns the text of an element of its answer.
+// made sends a request that must succeed, and returns the text of an element of the response.
 func (f *fixture) made(who *wire.Signer, form, element string) string {
 	f.t.Helper()
 	reply, a := f.ask(f.t, who, "Action="+f.fill(f.t, form))
@@ -19,7 +19,7 @@ func (f *fixture) made(who *wire.Signer, form, element string) string {
 	return text
 }
 
-// shows waits until an element of an answer has a text.
+// shows waits until an element of the response has the wanted text.
 func (f *fixture) shows(who *wire.Signer, form, element, want string) {
 	f.t.Helper()
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {

@@ -81,7 +81,7 @@ var launchRefusals = map[string]refusals{
 	"DescribeIamInstanceProfileAssociations": {good: "?AssociationId.1={iipassoc}", rows: badPages("4", "1001")},
 }
 
-// profiles makes two instance profiles, and gives the one with a role to an instance.
+// profiles creates two instance profiles, and associates the profile that has a role with an instance.
 func (f *fixture) profiles(c *ec2.Client) {
 	t, signer := f.t, *f.owner
 	t.Helper()

@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// sixty are more rules than a group has room for beside one.
-func sixty(form string) string {
+// tooManyRules adds 61 rules to a request, which exceeds the quota of a group.
+func tooManyRules(form string) string {
 	var b strings.Builder
 	b.WriteString(form + "&IpPermissions.1.IpProtocol=tcp&IpPermissions.1.FromPort=1&IpPermissions.1.ToPort=1")
 	for i := range 61 {
@@ -15,7 +15,7 @@ func sixty(form string) string {
 	return b.String()
 }
 
-// badRules are permissions that cannot be, for actions that add or take away rules.
+// badRules returns invalid permissions, for the actions that add or revoke rules.
 func badRules(group string) []bad {
 	const p = "&IpPermissions.1."
 	tcp := group + p + "IpProtocol=tcp" + p + "FromPort=1" + p + "ToPort=2"
@@ -47,7 +47,7 @@ const (
 	allRule = "&IpPermissions.1.IpProtocol=-1&IpPermissions.1.IpRanges.1.CidrIp=0.0.0.0/0"
 )
 
-// optional marks the parameters of a permission, which are missed one by one in badRules.
+// optional marks the parameters of a permission as optional, because badRules already leaves them out one by one.
 func optional(permission string) string { return strings.ReplaceAll(permission, "&", "&?") }
 
 // anyGateway: a route may go to gateways of several kinds, and EC2 has one code for their ids.
@@ -126,7 +126,7 @@ var networkRefusals = map[string]refusals{
 		{"GroupId={sg}", "MissingParameter", ""},
 		{"GroupId={sg}" + port22, "InvalidPermission.Duplicate", "the specified rule \"peer: 0.0.0.0/0, TCP, from port: 22, to port: 22, ALLOW\" already exists"},
 		{"GroupId={sg3}" + port22, "RulesPerSecurityGroupLimitExceeded", "The maximum number of rules per security group has been reached."},
-		{sixty("GroupId={sg}"), "RulesPerSecurityGroupLimitExceeded", ""},
+		{tooManyRules("GroupId={sg}"), "RulesPerSecurityGroupLimitExceeded", ""},
 		{"GroupId={sg}" + port23 + "&IpPermissions.1.IpRanges.2.CidrIp=0.0.0.0/0", "InvalidParameterValue", "The same permission must not appear multiple times"},
 		{"GroupId={sg}&CidrIp=0.0.0.0/0", "MissingParameter", ""},
 		{"GroupId={sg}&CidrIp=0.0.0.0/0" + port23, "InvalidParameterCombination", ""},
@@ -135,7 +135,7 @@ var networkRefusals = map[string]refusals{
 	"AuthorizeSecurityGroupEgress": {good: "GroupId={sg}" + optional(port23), rows: rows(badRules("GroupId={sg}"), badTags("GroupId={sg}"+port23, "security-group-rule"), []bad{
 		{"GroupId={sg}", "MissingParameter", ""},
 		{"GroupId={sg}" + allRule, "InvalidPermission.Duplicate", "the specified rule \"peer: 0.0.0.0/0, ALL, ALLOW\" already exists"},
-		{sixty("GroupId={sg}"), "RulesPerSecurityGroupLimitExceeded", ""},
+		{tooManyRules("GroupId={sg}"), "RulesPerSecurityGroupLimitExceeded", ""},
 	})},
 	"RevokeSecurityGroupIngress": {good: "GroupId={sg}" + optional(port22), rows: rows(badRules("GroupId={sg}"), []bad{
 		{"GroupId={sg}&CidrIp=0.0.0.0/0" + port22, "InvalidParameterCombination", ""},
@@ -149,7 +149,7 @@ var networkRefusals = map[string]refusals{
 	"RevokeSecurityGroupEgress": {good: "GroupId={sg}" + optional(allRule), rows: rows(badRules("GroupId={sg}"), []bad{
 		{"GroupId={sg}", "MissingParameter", ""},
 		{"GroupId={sg}" + port23, "InvalidPermission.NotFound", ""},
-		{"GroupId={sg}&SecurityGroupRuleId.1={rule}", "InvalidSecurityGroupRuleId.NotFound", ""}, // it is one of ingress
+		{"GroupId={sg}&SecurityGroupRuleId.1={rule}", "InvalidSecurityGroupRuleId.NotFound", ""}, // the rule is an ingress rule
 		{"GroupId={sg}&SecurityGroupRuleId.1=sgr-xyz", "InvalidSecurityGroupRuleId.Malformed", ""},
 	})},
 	"DescribeSecurityGroupRules": {good: "?SecurityGroupRuleId.1={rule}", rows: rows(badPages("4", "1001"), []bad{
@@ -158,7 +158,7 @@ var networkRefusals = map[string]refusals{
 	"ModifySecurityGroupRules": {good: "GroupId={sg}&SecurityGroupRule.1.SecurityGroupRuleId={rule}&?SecurityGroupRule.1.SecurityGroupRule.IpProtocol=tcp&?SecurityGroupRule.1.SecurityGroupRule.FromPort=24&?SecurityGroupRule.1.SecurityGroupRule.ToPort=24&?SecurityGroupRule.1.SecurityGroupRule.CidrIpv4=10.0.0.0/8", rows: []bad{
 		{"GroupId={sg}", "MissingParameter", ""},
 		{"GroupId={sg}&SecurityGroupRule.1.SecurityGroupRuleId={rule}", "MissingParameter", ""},
-		// As tests of moto have it from AWS: tests/test_ec2/test_security_groups.py.
+		// As recorded from AWS in moto's tests/test_ec2/test_security_groups.py.
 		{"GroupId={sg}&SecurityGroupRule.1.SecurityGroupRuleId={rule}&SecurityGroupRule.1.SecurityGroupRule.CidrIpv4=10.0.0.0/8", "InvalidParameterValue", "Invalid value 'null' for protocol. VPC security group rules must specify protocols explicitly."},
 		{"GroupId={sg}&SecurityGroupRule.1.SecurityGroupRuleId={rule}&SecurityGroupRule.1.SecurityGroupRule.IpProtocol=-1", "MissingParameter", "The request must contain exactly one of: cidrIp, cidrIpv6, prefixListId, or referencedGroupId"},
 		{"GroupId={sg}&SecurityGroupRule.1.SecurityGroupRuleId={rule}&SecurityGroupRule.1.SecurityGroupRule.IpProtocol=-1&SecurityGroupRule.1.SecurityGroupRule.CidrIpv4=10.0.0.0/8&SecurityGroupRule.1.SecurityGroupRule.CidrIpv6=::/0", "InvalidParameterCombination", ""},

@@ -12,24 +12,25 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// refusals is what one action has to refuse.
+// refusals describes the requests that one action must refuse.
 type refusals struct {
-	// good are parameters with which the action would succeed; nothing runs with them but a dry run. Each is a base of
-	// further cases: a parameter that is left out is missed (a name that begins with ? may be left out), an id in braces is
-	// replaced by a malformed one, one that is not there, and one of another account.
+	// good are parameters with which the action would succeed; they are only sent as a dry run. Further cases are
+	// derived from them. Each parameter is left out, which must be an error unless its name begins with "?". Each id in
+	// braces is replaced by a malformed id, a nonexistent id, and an id of another account.
 	good string
-	// missing, malformed and absent say by which code, where it is not the usual one: of a parameter, or of all ("*").
+	// missing, malformed and absent override the usual error code, for one parameter or for all ("*").
 	missing, malformed, absent map[string]string
-	dry                        string // what a dry run answers when a quota is full or the only one is there
+	dry                        string // the code of a dry run if a quota is full or the only allowed resource exists
 	rows                       []bad
 }
 
-// bad is a request that is refused: the action's parameters, the code, and, when it matters, words of the message.
+// bad is a request that must be refused: the action's parameters, the error code and, if it matters, a part of the
+// message.
 type bad struct{ form, code, says string }
 
-// kinds are the codes of ids, by their prefix. EC2 spells them as it likes:
+// kinds are the error codes for bad ids, by the prefix of the id. EC2 spells them inconsistently; see
 // https://docs.aws.amazon.com/AWSEC2/latest/APIReference/errors-overview.html, and terraform-provider-aws's
-// internal/service/ec2/errors.go, which lives by them.
+// internal/service/ec2/errors.go, which depends on them.
 var kinds = map[string]struct{ malformed, absent string }{
 	"i":              {"InvalidInstanceID.Malformed", "InvalidInstanceID.NotFound"},
 	"ami":            {"InvalidAMIID.Malformed", "InvalidAMIID.NotFound"},
@@ -66,7 +67,7 @@ func kindOf(id string) string {
 	return id[:i]
 }
 
-// cases are the requests that a good one is the base of.
+// cases returns the bad requests that are derived from the good request.
 func (r *refusals) cases(f *fixture) []bad {
 	out := slices.Clone(r.rows)
 	parts := strings.Split(r.good, "&")
@@ -132,7 +133,7 @@ func allRefusals() map[string]refusals {
 	return tables
 }
 
-// refuses checks one refusal; status 0 is any of those of a client's fault.
+// refuses checks one refusal. Status 0 accepts any status for a client error.
 func (f *fixture) refuses(t *testing.T, who *wire.Signer, action, form string, status int, want bad) {
 	t.Helper()
 	reply, a := f.ask(t, who, strings.Trim("Action="+action+"&"+form, "&"))
@@ -142,7 +143,7 @@ func (f *fixture) refuses(t *testing.T, who *wire.Signer, action, form string, s
 	}
 }
 
-// ask sends a request as somebody.
+// ask sends a request that is signed by who.
 func (f *fixture) ask(t *testing.T, who *wire.Signer, form string) (*wire.Reply, document) {
 	t.Helper()
 	r := post(form)
@@ -151,7 +152,7 @@ func (f *fixture) ask(t *testing.T, who *wire.Signer, form string) (*wire.Reply,
 	return caller{t, f.s}.do(r)
 }
 
-// state is what both accounts see of everything that can be described.
+// state returns everything that the two accounts can describe.
 func (f *fixture) state(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
@@ -183,7 +184,7 @@ func difference(before, after string) string {
 	return out.String()
 }
 
-// fill puts ids into the places of a form.
+// fill replaces the placeholders in a form by ids.
 func (f *fixture) fill(t *testing.T, form string) string {
 	t.Helper()
 	for {
@@ -200,7 +201,7 @@ func (f *fixture) fill(t *testing.T, form string) string {
 	}
 }
 
-// emptyActions are those whose answer is always the same, by the page of actions.
+// emptyActions returns the actions whose response is constant, according to the page of actions.
 func emptyActions(t *testing.T) map[string]bool {
 	t.Helper()
 	out := map[string]bool{}

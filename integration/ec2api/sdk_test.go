@@ -9,9 +9,9 @@ import (
 	"github.com/aws/smithy-go"
 )
 
-// TestModelCoversTheSDK: whatever the SDK can send, the server's model has. Each action is called with all its parameters at once, and is
-// refused for many reasons, but not because it or one of them is unknown. When this fails after an update of the SDK, the model is
-// older: "go run ./awshttp/gen -service ec2 -update ec2api/model".
+// The server's model has everything that the SDK can send. Each action is called with all its parameters at once. It
+// may be refused for many reasons, but not because the action or a parameter is unknown. If this fails after an update
+// of the SDK, update the model: "go run ./awshttp/gen -service ec2 -update ec2api/model".
 func TestModelCoversTheSDK(t *testing.T) {
 	s := start(t)
 	client := reflect.ValueOf(root(s))
@@ -42,7 +42,7 @@ func TestModelCoversTheSDK(t *testing.T) {
 
 // fill gives every member of a request a value.
 func fill(v reflect.Value, depth int) {
-	const deepest = 8 // requests that contain themselves end there
+	const deepest = 8 // limits the depth of recursive structures
 	switch v.Kind() {
 	case reflect.Pointer:
 		if depth < deepest {

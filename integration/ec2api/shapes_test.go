@@ -19,8 +19,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestResponsesMatchRecordedShapes holds answers against what AWS was recorded to answer: which elements are there, which of them are empty, and
-// the values that are defaults. A file of testdata/shapes says where it is recorded, the request, and a line for each element:
+// TestResponsesMatchRecordedShapes compares responses with recorded responses of AWS: which elements exist, which are
+// empty, and the default values. A file in testdata/shapes has the source of the recording, the request, and a line for
+// each element:
 //
 //	path          it is there, and has something in it
 //	path=value    it is there with this value everywhere, or empty
@@ -28,14 +29,15 @@ import (
 //	?path         it may be there
 //	-path: why    AWS has it and this server does not
 //
-// Elements that no line names fail as those that are missed do, and so does one that is there despite its "-".
+// The test fails for a missing element, for an element that no line names, and for an element that exists despite its
+// "-".
 func TestResponsesMatchRecordedShapes(t *testing.T) {
 	f := shapesFixture(t)
 	files, err := filepath.Glob("testdata/shapes/*.txt")
 	if err != nil || len(files) < 25 {
 		t.Fatalf("%d files, %v", len(files), err)
 	}
-	slices.SortStableFunc(files, func(a, b string) int { return len(changes(a)) - len(changes(b)) }) // what describes comes first
+	slices.SortStableFunc(files, func(a, b string) int { return len(changes(a)) - len(changes(b)) }) // read-only requests come first
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			request, want := readShape(t, file)
@@ -119,7 +121,8 @@ func readShape(t *testing.T, file string) (request string, lines map[string]shap
 	return request, lines
 }
 
-// shapeOf are the elements below the root of an answer but its request id, with their texts: what has elements in it is "…".
+// shapeOf returns the elements below the root of a response, except the request id, with their texts. The text of an
+// element with children is "…".
 func shapeOf(t *testing.T, body []byte) map[string][]string {
 	t.Helper()
 	d := xml.NewDecoder(bytes.NewReader(body))
@@ -165,7 +168,7 @@ func shapeOf(t *testing.T, body []byte) map[string][]string {
 	}
 }
 
-// shapesFixture is an account with what the recorded ones have: nothing has tags but one VPC.
+// shapesFixture returns an account with the same resources as the recorded accounts. Only one VPC has tags.
 func shapesFixture(t *testing.T) *fixture {
 	t.Helper()
 	s := startTest(t, "--host-prefix", ownPrefix("h"))

@@ -13,9 +13,9 @@ import (
 
 // The tests of this file store or copy images, for which the server runs qemu-img.
 
-// TestInvalidRequestsChangeNothing: every action that is built refuses what is wrong with a request, by EC2's code, and nothing changes: input that
-// is missing, malformed, unknown or contradictory, what is over a quota, in the wrong state, in use or another account's,
-// what a user may not do, and dry runs. An action without its table fails.
+// Every built action refuses a bad request with EC2's error code, and nothing changes. This covers missing, malformed,
+// unknown and contradictory input, exceeded quotas, resources that are in the wrong state, in use or another account's,
+// missing permissions, and dry runs. An action without a table fails the test.
 func TestInvalidRequestsChangeNothing(t *testing.T) {
 	f := newFixture(t)
 	f.disks()
@@ -41,7 +41,8 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 				requests++
 				f.refuses(t, f.owner, action, f.fill(t, tc.form), 0, tc)
 			}
-			// A dry run of what is right says so; whoever may not make the call hears that first.
+			// A dry run of a valid request reports that it would succeed. A caller without permission is told that
+			// instead.
 			if !noDryRun[action] {
 				dry, status := bad{code: r.dry}, 400
 				if r.dry == "" {
@@ -73,7 +74,7 @@ func TestInvalidRequestsChangeNothing(t *testing.T) {
 	}
 }
 
-// Settings, permissions, locks and tiers have their effects, and lose them when they are taken back.
+// Settings, permissions, locks and tiers take effect, and stop having effect when they are reverted.
 func TestDiskAttributesTakeEffect(t *testing.T) {
 	f := newFixture(t)
 	f.disks()

@@ -12,9 +12,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestTerraformManagesAnInstance applies a configuration of an instance with its key pair, group and rules, changes it in each way that a
-// configuration changes, imports what there is into a new state, and destroys it. Every plan in between is empty. The provider
-// comes from its registry, which is none of packages; hence the build tag, and "make terraform".
+// TestTerraformManagesAnInstance applies a configuration of an instance with its key pair, group and rules, makes each
+// kind of change to it, imports the resources into a new state, and destroys them. Every plan in between is empty. The
+// provider comes from Terraform's registry, not from a package registry; hence the build tag, and "make terraform".
 func TestTerraformManagesAnInstance(t *testing.T) {
 	s := startTest(t, "--host-prefix", ownPrefix("f"))
 	image := importEmpty(t, s)
@@ -37,12 +37,12 @@ func TestTerraformManagesAnInstance(t *testing.T) {
 
 	tf.Vars["ports"], tf.Vars["colour"] = []string{"22", "80"}, "blue" // one rule more, and other tags
 	tf.Apply("Apply complete! Resources: 1 added, 3 changed, 0 destroyed.")
-	tf.Vars["type"] = "t3.micro" // is stopped and started
+	tf.Vars["type"] = "t3.micro" // the instance is stopped and started
 	tf.Apply("Apply complete! Resources: 0 added, 1 changed, 0 destroyed.")
 	if got := tf.Output("instance"); got != first {
 		t.Errorf("the instance is %s, not %s", got, first)
 	}
-	tf.Vars["user_data"], tf.Vars["ports"] = "#!/bin/sh\necho two\n", []string{"80"} // replaces the instance, takes a rule away
+	tf.Vars["user_data"], tf.Vars["ports"] = "#!/bin/sh\necho two\n", []string{"80"} // replaces the instance and removes a rule
 	tf.Apply("Apply complete! Resources: 1 added, 0 changed, 2 destroyed.")
 
 	tf.Import("0 added, 0 changed, 0 destroyed")
@@ -53,7 +53,7 @@ func TestTerraformManagesAnInstance(t *testing.T) {
 	}
 }
 
-// TestTerraformManagesAVPC applies what the VPC module of Terraform's registry makes by its defaults.
+// TestTerraformManagesAVPC applies the resources that the VPC module of Terraform's registry creates by default.
 func TestTerraformManagesAVPC(t *testing.T) {
 	s := start(t)
 	c := root(s)

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestInstanceTypesFileChangesTheCatalog: a file adds, changes and hides types, for those who ask about types and for launches.
+// A file adds, changes and hides instance types, both in descriptions and for launches.
 func TestInstanceTypesFileChangesTheCatalog(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "types.yaml")
 	const text = "types:\n  - {name: lab.tiny, vcpus: 1, memory_mib: 128}\n  - name: t3.micro\n    vcpus: 4\n    memory_mib: 2048\n  - {name: t2.nano, hidden: true}\n"
@@ -37,7 +37,7 @@ func TestInstanceTypesFileChangesTheCatalog(t *testing.T) {
 	}
 }
 
-// TestCPUOptions: those of the type may be asked for, and are what an instance is described with.
+// A launch may request the CPU options of its instance type, and the instance is described with them.
 func TestCPUOptions(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "types.yaml")
 	if err := os.WriteFile(file, []byte("types:\n  - {name: lab.flat, vcpus: 4, memory_mib: 128, threads_per_core: 1}\n"), 0o600); err != nil {

@@ -11,15 +11,17 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/ec2/types"
 )
 
-// emptyActionLine finds what the model says of a question that is not built; requiredName, the parameters that must be there.
+// emptyActionLine finds the model's description of an action that always returns an empty result. requiredName finds
+// the required parameters in that description.
 var (
 	emptyActionLine = regexp.MustCompile(`case "(\w+)":\n\t\treturn "(.*)>`)
 	requiredName    = regexp.MustCompile(`(?:^| )!(\w+):(\[?)(\(?)([\w.-]+)`)
 )
 
-// required makes the parameters that a question must have. Ids are of nothing.
+// required returns the required parameters of an action, with ids that do not exist. asksForOne reports whether they
+// include an id.
 func required(text string) (form string, asksForOne bool) {
-	for brackets := regexp.MustCompile(`\{[^{}]*\}`); brackets.MatchString(text); { // what is within structures comes with them
+	for brackets := regexp.MustCompile(`\{[^{}]*\}`); brackets.MatchString(text); { // ignore the members of nested structures
 		text = brackets.ReplaceAllString(text, "")
 	}
 	for _, m := range requiredName.FindAllStringSubmatch(text, -1) {
@@ -45,8 +47,9 @@ func required(text string) (form string, asksForOne bool) {
 	return form, asksForOne
 }
 
-// TestUnimplementedResourcesAreDescribedAsAbsent: whatever asks for what is not built gets the truth: nothing, or a setting as it was before anybody changed it. Who asks
-// for one thing by its id hears that it is not there. Filters, dry runs and permissions are as elsewhere.
+// Describing a feature that is not built returns the truth: an empty list, or the default of a setting. A request for
+// one resource by its id gets an error that the resource does not exist. Filters, dry runs and permissions work as for
+// other actions.
 func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 	f := &fixture{t: t, s: start(t), names: map[string]string{}}
 	f.owner = caller{t, f.s}.signer("us-east-1", "ec2")
@@ -114,7 +117,7 @@ func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 		"DescribeVolumesModifications&VolumeId.1=vol-0123456789abcdef0":                      "InvalidVolumeModification.NotFound",
 		"DescribeNatGateways&MaxResults=4":                                                   "InvalidParameterValue",
 		"DescribeNatGateways&NextToken=x":                                                    "InvalidNextToken",
-		"DescribeImageReferences&ImageId.1=ami-0123456789abcdef0":                            "UnsupportedOperation", // its answer would not be empty
+		"DescribeImageReferences&ImageId.1=ami-0123456789abcdef0":                            "UnsupportedOperation", // its response would not be empty
 		"CreateNatGateway&SubnetId=subnet-0123456789abcdef0":                                 "UnsupportedOperation",
 	} {
 		if _, a := f.ask(t, f.owner, "Action="+form); a.Code != code {
@@ -123,7 +126,7 @@ func TestUnimplementedResourcesAreDescribedAsAbsent(t *testing.T) {
 	}
 }
 
-// TestSDKDecodesDefaultSettings: the SDK finds the constants where it looks for them.
+// The SDK decodes the constant settings from the elements in which it expects them.
 func TestSDKDecodesDefaultSettings(t *testing.T) {
 	s := start(t)
 	c, ctx := root(s), t.Context()
@@ -152,7 +155,7 @@ func TestSDKDecodesDefaultSettings(t *testing.T) {
 	if out := ok[ec2.DescribeNatGatewaysOutput](t)(c.DescribeNatGateways(ctx, &ec2.DescribeNatGatewaysInput{Filter: []types.Filter{filter("vpc-id", "vpc-1"), filter("state", "available")}})); out.NatGateways == nil || len(out.NatGateways) != 0 {
 		t.Errorf("DescribeNatGateways returned %+v, want an empty list that is not nil", out)
 	}
-	// A filter without values lets nothing through.
+	// A filter without values matches nothing.
 	if out := ok[ec2.DescribeVpcsOutput](t)(c.DescribeVpcs(ctx, &ec2.DescribeVpcsInput{Filters: []types.Filter{{Name: aws.String("vpc-id")}}})); len(out.Vpcs) != 0 {
 		t.Errorf("DescribeVpcs with a filter without values returned %+v, want no VPCs", out.Vpcs)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestEncodedAuthorizationMessage: a refusal says who may not do what on which resource, and seals the rest for the operator.
+// An authorization error names the caller, the action and the resource, and encodes the details for the operator.
 func TestEncodedAuthorizationMessage(t *testing.T) {
 	s := harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}})
 	f := &fixture{t: t, s: s, names: map[string]string{}}
@@ -72,7 +72,7 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 		v.Context.Resource != arn || keys["ec2:region"] != "us-east-1" || keys["ec2:vpcid"] != f.names["vpcdefault"] || v.MatchedStatements.Items == nil || len(v.MatchedStatements.Items) > 0 {
 		t.Errorf("decoded: %s", out)
 	}
-	// Of what is denied the statements that do it are told, and no others.
+	// For an explicit denial, the details list the denying statements and no others.
 	f.policy(t, allow("ec2:*", "*"), strings.Replace(deny("ec2:Delete* ec2:StopInstances", "ARN:vpc/*", `"StringEquals": {"aws:RequestedRegion": ["us-east-1", "eu-west-1"]}`), "{", `{"Sid": "keep", `, 1), deny("ec2:DeleteSubnet", "*"))
 	_, a = f.ask(t, f.nobody, f.fill(t, "Action=DeleteVpc&VpcId={vpcdefault}"))
 	_, denied, _ := strings.Cut(a.Message, ". Encoded authorization failure message: ")
@@ -95,7 +95,7 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 			t.Errorf("%.50s decodes to %s", wrong, out)
 		}
 	}
-	// Actions whose permission is about no resource have none.
+	// An action without resource-level permissions has no encoded message.
 	f.policy(t, allow("ec2:StopInstances", "*"))
 	if _, a := f.ask(t, f.nobody, "Action=DescribeVpcs"); a.Code != "UnauthorizedOperation" || strings.Contains(a.Message, "Encoded") ||
 		!strings.HasSuffix(a.Message, "is not authorized to perform: ec2:DescribeVpcs because no identity-based policy allows the ec2:DescribeVpcs action") {

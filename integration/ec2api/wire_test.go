@@ -18,7 +18,7 @@ import (
 
 const formType = "application/x-www-form-urlencoded; charset=utf-8"
 
-// document is either document, as far as the tests look.
+// document is a success or error response, with the fields that the tests use.
 type document struct {
 	XMLName   xml.Name
 	RequestID string `xml:"requestId"`
@@ -56,7 +56,7 @@ func (c caller) do(r *wire.Request) (*wire.Reply, document) {
 	return reply, a
 }
 
-// good checks an answer to DescribeRegions.
+// good checks a response to DescribeRegions.
 func (c caller) good(name string, r *wire.Request) {
 	c.Helper()
 	reply, a := c.do(r)
@@ -155,7 +155,7 @@ func TestQueryProtocolAcceptsRawRequests(t *testing.T) {
 	c.bad("half a signature", r, 400, "IncompleteSignature")
 }
 
-// v2 signs a request as the Query API's Version 2 has it.
+// v2 signs a request with Signature Version 2 of the Query API.
 func (c caller) v2(method, path, query, algorithm string, now time.Time, secret string) *wire.Request {
 	v, err := url.ParseQuery(query)
 	if err != nil {

@@ -34,7 +34,7 @@ type Scrub struct {
 	Unrepairable int64 `json:"unrepairable"`
 }
 
-// Scrub verifies all stored copies and returns the result.
+// Scrub verifies all stored replicas and returns the result.
 func (s *Server) Scrub() (Scrub, error) {
 	var response struct {
 		Counts Scrub `json:"counts"`

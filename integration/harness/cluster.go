@@ -24,7 +24,7 @@ type Cluster struct {
 	ClusterVersion                                       int
 }
 
-// Settled reports whether all members answer and nothing is left to move.
+// Settled reports whether all nodes respond and nothing is left to move.
 func (c Cluster) Settled() bool {
 	for _, m := range c.Nodes {
 		if !m.Up || m.State == "joining" || m.Failure != "" {
@@ -34,7 +34,7 @@ func (c Cluster) Settled() bool {
 	return c.Problem == "" && c.PendingVotes == 0 && c.PendingMoves == 0 && c.PendingCopies == 0
 }
 
-// ClusterWhen waits until the cluster, as this member sees it, satisfies ok.
+// ClusterWhen waits until the cluster, as this node sees it, satisfies ok.
 func (s *Server) ClusterWhen(limit time.Duration, ok func(Cluster) bool) (Cluster, error) {
 	for end := time.Now().Add(limit); ; time.Sleep(300 * time.Millisecond) {
 		var c Cluster
@@ -51,13 +51,14 @@ func (s *Server) ClusterWhen(limit time.Duration, ok func(Cluster) bool) (Cluste
 	}
 }
 
-// Token returns a token for one more member.
+// Token returns a token with which one more node can join.
 func (s *Server) Token() (string, error) {
 	out, err := s.CLI("cluster", "token")
 	return strings.TrimSpace(out), err
 }
 
-// inCluster starts two members if the environment asks for a cluster, and returns them with the options by which a third joins.
+// inCluster starts two nodes if the environment asks for a cluster, and returns them with the options by which a third
+// node joins.
 func inCluster(t testing.TB, opts Options) (_ Options, others []*Server) {
 	if opts.Alone || os.Getenv("AUREOLE_TEST_CLUSTER") == "" {
 		return opts, nil
@@ -80,7 +81,7 @@ func inCluster(t testing.TB, opts Options) (_ Options, others []*Server) {
 	return opts, others
 }
 
-// AwaitLeaders waits until the server leads its share of the shards, if Start has made it a member of a cluster.
+// AwaitLeaders waits until the server leads its share of the shards, if Start has made it a node of a cluster.
 func (s *Server) AwaitLeaders() error {
 	if len(s.others) == 0 {
 		return nil
@@ -95,7 +96,7 @@ func (s *Server) AwaitLeaders() error {
 	return err
 }
 
-// RestartAll stops and starts the server, and one after the other the members that Start has started with it.
+// RestartAll restarts the server and, one after the other, the nodes that Start has started with it.
 func (s *Server) RestartAll(ctx context.Context) error {
 	for _, m := range append([]*Server{s}, s.others...) {
 		if err := m.Stop(ctx); err != nil {

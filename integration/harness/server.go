@@ -22,11 +22,11 @@ import (
 // Options are the options of a server. The zero value means one device and plain HTTP.
 type Options struct {
 	TLS       bool
-	Alone     bool          // the test is about a single machine, so AUREOLE_TEST_CLUSTER does not apply
-	Devices   int           // number of data folders; 0 means one
+	Alone     bool          // the test is about a single node, so AUREOLE_TEST_CLUSTER does not apply
+	Devices   int           // number of data directories; 0 means one
 	Replicas  int           // value of --replicas; 0 means the default
 	IP        string        // address to listen on; "" means 127.0.0.1
-	Dir       string        // folder for the data folders and the log; New requires it, Start makes a temporary one if it is empty
+	Dir       string        // parent of the data directories and the log; New requires it, Start defaults to a temporary directory
 	Args      []string      // additional flags for "aureole serve"
 	Env       []string      // additional environment variables, NAME=value
 	Launcher  []string      // command that executes the server, such as setpriv with options; it must keep the same process
@@ -43,7 +43,7 @@ type Server struct {
 	SecretKey string
 	Region    string
 	CAFile    string   // certificate of the authority; "" for plain HTTP
-	Data      []string // data folders
+	Data      []string // data directories
 	LogFile   string
 	External  bool // not started by the harness: cannot be stopped, killed or inspected
 
@@ -65,7 +65,7 @@ const (
 	region    = "us-east-1"
 )
 
-// New creates the folders and ports of a server in opts.Dir and starts it.
+// New creates the directories and ports of a server in opts.Dir and starts it.
 func New(opts Options) (*Server, error) {
 	if opts.Dir == "" {
 		return nil, errors.New("harness: Options.Dir is empty")
@@ -285,7 +285,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	}
 }
 
-// SetData changes the data folders for the next Start.
+// SetData changes the data directories for the next Start.
 func (s *Server) SetData(dirs ...string) {
 	var args []string
 	for i := 0; i < len(s.args); i++ {
@@ -299,5 +299,5 @@ func (s *Server) SetData(dirs ...string) {
 		args = append(args, "--data", dir)
 	}
 	s.args, s.Data = args, dirs
-	s.opts.Env = slices.DeleteFunc(s.opts.Env, func(v string) bool { return strings.HasPrefix(v, "AUREOLE_JOIN=") }) // only for an empty folder
+	s.opts.Env = slices.DeleteFunc(s.opts.Env, func(v string) bool { return strings.HasPrefix(v, "AUREOLE_JOIN=") }) // only for an empty directory
 }

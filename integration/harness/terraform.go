@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// Terraform is a folder with a configuration for OpenTofu and Terraform's AWS provider. "make terraform" installs both.
+// Terraform is a directory with a configuration for OpenTofu and Terraform's AWS provider. "make terraform" installs
+// both.
 type Terraform struct {
 	Vars map[string]any // variables of the configuration; "endpoint" is set
 
@@ -21,7 +22,7 @@ type Terraform struct {
 	tool string
 }
 
-// NewTerraform creates a folder with copies of the configuration's files.
+// NewTerraform creates a directory with copies of the configuration's files.
 func NewTerraform(t testing.TB, s *Server, files ...string) *Terraform {
 	t.Helper()
 	tf := &Terraform{Vars: map[string]any{"endpoint": s.Endpoint}, t: t, s: s, tool: Tool(t, "tofu"), dir: t.TempDir()}

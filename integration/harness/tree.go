@@ -24,7 +24,7 @@ func Bytes(seed uint64, n int) []byte {
 	return b
 }
 
-// GoSource returns the folder with the source code of Go. It exists on every machine that can build this project.
+// GoSource returns the directory with the source code of Go. It exists wherever this project can be built.
 func GoSource(t testing.TB) string {
 	t.Helper()
 	out, err := exec.Command("go", "env", "GOROOT").Output()
@@ -72,7 +72,7 @@ func TreeSums(t testing.TB, dir string) map[string][32]byte {
 	return sums
 }
 
-// SameTrees fails the test unless both folders contain the same files.
+// SameTrees fails the test unless both directories contain the same files.
 func SameTrees(t testing.TB, want, got string) {
 	t.Helper()
 	a, b := TreeSums(t, want), TreeSums(t, got)

@@ -27,7 +27,7 @@ func (g *guest) checks(t testing.TB) string {
 	return text
 }
 
-// readiness returns what /readyz says.
+// readiness returns the body of /readyz.
 func (h *host) readiness(t testing.TB) string {
 	resp, err := http.Get(h.Admin + "/readyz")
 	testutil.Must(t, err)
@@ -39,9 +39,9 @@ func (h *host) readiness(t testing.TB) string {
 
 func noRetry(o *ec2.Options) { o.RetryMaxAttempts = 1 }
 
-// The control plane over three hosts without guests, through a member that is no host.
+// This tests the control plane with three hosts without guests, through a node that is not a host.
 func TestPlaceDrainAndRemove(t *testing.T) {
-	t.Parallel() // beside TestGuestRecoversFromHostFailures; both mostly wait
+	t.Parallel() // in parallel with TestGuestRecoversFromHostFailures; both mostly wait
 	r := newRegion(t, 1, "off")
 	for range 3 {
 		r.add(t, "test")
@@ -49,7 +49,7 @@ func TestPlaceDrainAndRemove(t *testing.T) {
 	placeDrainAndRemove(t, r)
 }
 
-// The same with compute-only hosts, through another compute-only member.
+// This is like TestPlaceDrainAndRemove, with compute-only hosts, through another compute-only node.
 func TestComputeOnlyHosts(t *testing.T) {
 	t.Parallel()
 	r := new(region)
@@ -84,7 +84,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	_, err = r.ec2.DeletePlacementGroup(ctx, &ec2.DeletePlacementGroupInput{GroupName: new("apart")})
 	wantRefusal(t, err, "InvalidPlacementGroup.InUse")
 
-	// A drain keeps to the group, says why it waits, and goes on when there is a place.
+	// A drain respects the placement group, reports why it is waiting, and continues when a suitable host is available.
 	a, b, c := r.hosts[1], r.hosts[2], r.hosts[3]
 	r.cluster(t, "drain", "--instances-only", a.name)
 	awaitText(t, on[a].id+" stays on "+a.name+": no other host fits", table)
@@ -97,7 +97,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 		t.Fatalf("after the drain: %+v, before at %s\n%s", on[a], public, table(t))
 	}
 
-	// A start changes the host if it has to.
+	// Starting an instance moves it to another host if necessary.
 	r.cluster(t, "promote", a.name)
 	_, err = r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{on[b].id}})
 	testutil.Must(t, err)
@@ -105,7 +105,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 		t.Fatalf("after the start:\n%s", table(t))
 	}
 
-	// An instance without a mirror waits for its host, until that is given up.
+	// An instance without a mirror waits for its host until the host is given up.
 	c.powerCut(t)
 	awaitText(t, "node "+c.name+" at "+c.ip+":9002 does not respond", r.hosts[0].readiness)
 	awaitText(t, "running impaired", on[c].checks)

@@ -16,7 +16,8 @@ import (
 
 var ownDisks = flag.Bool("hosts.disks", false, "give each host a file system that loses unsynced writes at a power cut; needs loop devices")
 
-// The disk of a host is ext4 in a file in memory. The log of its server lies beside that file, so that it is complete.
+// The disk of a host is ext4 in a file in memory. The server's log is kept outside that file, so that it survives a
+// power cut.
 
 func (h *host) onDisk(t testing.TB, script string) string {
 	t.Helper()

@@ -23,7 +23,7 @@ var (
 	outages    = flag.Int("hosts.outages", 1, "how many faults come first that the guest outlives")
 )
 
-// hang stops the server and the keeper of its fence, as a starved machine would.
+// hang suspends the server and the keeper of its fence, as happens on an overloaded host.
 func (h *host) hang(t testing.TB) {
 	testutil.Must(t, h.Signal(syscall.SIGSTOP))
 	h.run(t, "sh", "-c", `kill -STOP $(pgrep --ns $$ --nslist uts -f 'exe fence$')`)
@@ -38,7 +38,7 @@ type trial struct {
 	plain     *guest
 	plainHost *host
 	plainBoot string
-	plainCut  bool // its host has lost power since plainBoot was read
+	plainCut  bool // the host of that guest has lost power since plainBoot was read
 }
 
 type fault struct {
@@ -52,7 +52,7 @@ func (w *trial) deaths() []fault {
 		{"partition", w.host.partition},
 		{"power cut", func(t testing.TB) { w.powerCut(t, w.host) }},
 		{"kill -9", w.host.kill},
-		{"power cut with the mirror", func(t testing.TB) { // only this shows that the mirror syncs
+		{"power cut with the mirror", func(t testing.TB) { // only this fault shows that the mirror syncs
 			w.powerCut(t, w.host, w.mirror)
 			w.mirror.revive(t)
 		}},
@@ -64,7 +64,7 @@ func (w *trial) deaths() []fault {
 	}
 }
 
-// outages returns the faults after which the witness goes on where it is.
+// outages returns the faults after which the witness keeps running on the same host.
 func (w *trial) outages() []fault {
 	withoutMajority := func(first func(testing.TB)) func(testing.TB) {
 		return func(t testing.TB) {
@@ -94,7 +94,7 @@ func (w *trial) powerCut(t testing.TB, hosts ...*host) {
 	}
 }
 
-// prepare waits until the witness can be recovered and writes, and returns the fault with a number.
+// prepare waits until the witness can be recovered and is writing, and returns fault number n.
 func (w *trial) prepare(t testing.TB, faults func() []fault, n int) fault {
 	w.mirrorHost(t)
 	w.awaitWrites(t)
@@ -160,10 +160,11 @@ func (w *trial) checkPlain(t testing.TB) {
 	awaitText(t, "running ok", w.plain.checks)
 }
 
-// Hosts die under a guest that writes to a mirrored volume. It starts elsewhere once, never beside its old self, with all that it
-// had synced and at its addresses. If nobody can take it over, it is paused and goes on. A guest without a mirror waits for its host.
+// Hosts fail under a guest that writes to a mirrored volume. The guest starts on another host exactly once, never while
+// the old VM still runs, with all synced data and the same addresses. If no host can take over, the guest is paused and
+// later resumes. A guest without a mirror waits for its host.
 func TestGuestRecoversFromHostFailures(t *testing.T) {
-	t.Parallel() // as the only one with the shared hosts
+	t.Parallel() // the only parallel test that uses the shared hosts
 	r := shared(t)
 	w := &trial{plain: r.launchOn(t, 1, nil), plainHost: r.hosts[1]}
 	w.guest = r.launchOn(t, 1, func(in *ec2.RunInstancesInput) { in.TagSpecifications = mirrorTag("true") })
@@ -171,7 +172,7 @@ func TestGuestRecoversFromHostFailures(t *testing.T) {
 	w.plainBoot = w.plain.sh(t, "echo kept >/root/file; sync; "+bootID)
 	w.sh(t, "until [ -s /var/lib/aureole/instance-id ]; do sleep 0.3; done; sync") // the end of its first boot
 	w.begin(t)
-	shot, err := r.ec2.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &w.plain.id}) // through another member
+	shot, err := r.ec2.GetConsoleScreenshot(t.Context(), &ec2.GetConsoleScreenshotInput{InstanceId: &w.plain.id}) // through another node
 	testutil.Must(t, err)
 	if picture, _ := base64.StdEncoding.DecodeString(*shot.ImageData); !bytes.HasPrefix(picture, []byte("\xff\xd8")) {
 		t.Error("the screenshot is no JPEG")

@@ -37,7 +37,7 @@ func (r *region) allowSSH(t testing.TB) {
 	testutil.Must(t, err)
 }
 
-// input returns the request for one instance. Unless change chooses a network or groups, it lets ssh in.
+// input returns the request for one instance. Unless change chooses a network or groups, the instance admits ssh.
 func (r *region) input(change func(*ec2.RunInstancesInput)) *ec2.RunInstancesInput {
 	in := &ec2.RunInstancesInput{ImageId: &r.image, InstanceType: types.InstanceTypeT2Nano, MinCount: aws.Int32(1), MaxCount: aws.Int32(1), KeyName: new("test")}
 	if change != nil {
@@ -100,7 +100,7 @@ func stateReason(i types.Instance) string {
 	return aws.ToString(i.StateReason.Message)
 }
 
-// dial waits until the guest lets the key in at its public address. The connection is closed at the end of the test.
+// dial waits until the guest accepts the key at its public address. The connection is closed at the end of the test.
 func (g *guest) dial(t testing.TB) (client *ssh.Client) {
 	t.Helper()
 	g.await(t, types.InstanceStateNameRunning)
@@ -153,7 +153,7 @@ func wantRefusal(t testing.TB, err error, want string) {
 	}
 }
 
-// consoleOutput returns what GetConsoleOutput answers.
+// consoleOutput returns the result of GetConsoleOutput.
 func (g *guest) consoleOutput(t testing.TB) string {
 	out, err := g.region.ec2.GetConsoleOutput(t.Context(), &ec2.GetConsoleOutputInput{InstanceId: &g.id, Latest: new(true)})
 	if testutil.Must(t, err); out.Output == nil {

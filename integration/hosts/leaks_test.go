@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// clean brings all hosts back, ends all instances and volumes, and fails if anything of them is left.
+// clean revives all hosts, deletes all instances and volumes, and fails if anything of them is left.
 func (r *region) clean(t testing.TB) {
 	if t.Failed() {
 		return

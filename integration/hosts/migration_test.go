@@ -22,8 +22,8 @@ import (
 
 var moveKills = flag.Int("hosts.move-kills", 0, "how many further migrations TestMigrationKeepsGuestRunning makes, each with a kill of a server")
 
-// counter is a session in which a guest writes each number to a block of its own on some volumes, and then sends it with 16 KiB of
-// text.
+// counter is a session in which a guest counts. The guest writes each number to its own block on some volumes, and then
+// sends the number with 16 KiB of text.
 type counter struct {
 	last, longest atomic.Int64 // the last number, and the longest wait for one
 	ended         chan struct{}
@@ -57,7 +57,7 @@ type sessionEnd func() error
 
 func (f sessionEnd) Read([]byte) (int, error) { return 0, f() }
 
-// download fetches such lines from the guest by HTTP, on one connection, until the session of count is ended.
+// download fetches the counter's lines from the guest by HTTP, on one connection, until the session of count is ended.
 func (g *guest) download(t testing.TB) *counter {
 	g.sh(t, `mkdir -p /tmp/www/cgi-bin; cd /tmp/www; mkfifo /tmp/never; cat >cgi-bin/lines <<'END'
 #!/bin/sh
@@ -128,7 +128,8 @@ func (c *counter) onDisk(t testing.TB, g *guest, volumes ...*volume) {
 	}
 }
 
-// A drain moves a guest that writes and sends, and a volume without an instance. Then both move while the guest is hibernated.
+// A drain migrates a guest that is writing and sending, and a detached volume. Then both move while the guest is
+// hibernated.
 func TestMigrationKeepsGuestRunning(t *testing.T) {
 	r, ctx := shared(t), t.Context()
 	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {

@@ -53,7 +53,7 @@ func (v *volume) grow(t testing.TB, gib int32) {
 	})
 }
 
-// Snapshots, merges, growth and filling change both copies alike, with a machine and without.
+// Snapshots, merges, growth and filling change a volume and its mirror alike, with and without a running VM.
 func TestMirroredVolumesStayIdentical(t *testing.T) {
 	r := shared(t)
 	g := r.launchOn(t, 0, nil)
@@ -91,7 +91,8 @@ func TestMirroredVolumesStayIdentical(t *testing.T) {
 	v.awaitMirrors(t, 2)
 }
 
-// A mirror that has missed a write does not take over. Once it has caught up, it does, with all that was acknowledged.
+// A mirror that has missed a write does not take over. Once it has caught up, it takes over with all acknowledged
+// writes.
 func TestStaleMirrorIsNotStarted(t *testing.T) {
 	r := shared(t)
 	g := r.launchOn(t, 0, func(in *ec2.RunInstancesInput) {
@@ -102,7 +103,7 @@ func TestStaleMirrorIsNotStarted(t *testing.T) {
 	v.write(t, g, 0)
 	first, second := r.hosts[0], g.mirrorHost(t)
 	for _, h := range r.hosts[1:] {
-		if h != second { // it must not become the mirror
+		if h != second { // this host must not become the mirror host
 			r.cluster(t, "drain", "--instances-only", h.name)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 
 var encrypt = flag.Bool("hosts.encrypt", false, "run TestVPCSpansHosts with --encrypt-overlay")
 
-// vpc is a VPC with the subnet 10.9.1.0/24, an internet gateway, and a group that lets ssh and ping in.
+// vpc is a VPC with the subnet 10.9.1.0/24, an internet gateway, and a group that admits ssh and ping.
 type vpc struct {
 	region            *region
 	id, subnet, group string
@@ -56,7 +56,8 @@ func (r *region) newVPC(t *testing.T) *vpc {
 	return v
 }
 
-// deleteVPC deletes a VPC with its instances. The region outlives the test, and an account has few VPCs and gateways.
+// deleteVPC deletes a VPC with its instances. The region outlives the test, and the quotas of VPCs and gateways are
+// small.
 func (r *region) deleteVPC(t *testing.T, id, gateway, subnet, group *string) {
 	ctx := context.Background() // the context of the test has ended
 	r.clean(t)
@@ -136,7 +137,8 @@ func TestVPCSpansHosts(t *testing.T) {
 	inTwin("(ping -c 1 -W 2 10.9.1.10 & ping -c 1 -W 2 10.99.0.250) | grep -c '100% packet loss'", "2") // another VPC, another host
 	inTwin("ping -c 1 -W 2 "+client.public, " 0% packet loss")
 
-	// The server's host sends from an address that it does not have. The group would let it in.
+	// The host of the serving guest sends from an address that the host does not own. The group would admit that
+	// address.
 	one.inside(t, r.hosts[1], "ip addr add 10.9.1.99/32 dev lo; busybox ping -c 1 -W 1 -I 10.9.1.99 10.9.1.10; ip addr del 10.9.1.99/32 dev lo")
 	eventually(t, "the forged packet is dropped", func() error {
 		if set := one.inside(t, r.hosts[0], "nft list set inet aureole spoofed"); !strings.Contains(set, `"overlay" counter packets 1 `) {
@@ -145,7 +147,7 @@ func TestVPCSpansHosts(t *testing.T) {
 		return nil
 	})
 
-	// An ACL closes the subnet to ping on all hosts, but not within itself.
+	// An ACL blocks pings into the subnet on all hosts, but not pings within the subnet.
 	acls, err := r.ec2.DescribeNetworkAcls(t.Context(), &ec2.DescribeNetworkAclsInput{Filters: []types.Filter{{Name: new("vpc-id"), Values: []string{one.id}}}})
 	testutil.Must(t, err)
 	_, err = r.ec2.CreateNetworkAclEntry(t.Context(), &ec2.CreateNetworkAclEntryInput{NetworkAclId: acls.NetworkAcls[0].NetworkAclId,
@@ -168,7 +170,8 @@ func TestVPCSpansHosts(t *testing.T) {
 	})
 }
 
-// moveElasticIP gives one address to each guest in turn. Each listens at a port of its own, which tells who answers.
+// moveElasticIP associates one address with each guest in turn. Each guest listens on its own port, which shows which
+// guest responds.
 func (r *region) moveElasticIP(t *testing.T, guests ...*guest) {
 	address, err := r.ec2.AllocateAddress(t.Context(), &ec2.AllocateAddressInput{})
 	testutil.Must(t, err)
@@ -194,7 +197,7 @@ func (r *region) moveElasticIP(t *testing.T, guests ...*guest) {
 		}
 		t.Logf("the address reaches guest %d %v after the request", k, time.Since(began))
 	}
-	// An account has few addresses, too.
+	// The quota of addresses is small too.
 	moved := testutil.MustGet(r.ec2.DescribeAddresses(t.Context(),
 		&ec2.DescribeAddressesInput{AllocationIds: []string{*address.AllocationId}}))(t).Addresses[0]
 	_, err = r.ec2.DisassociateAddress(t.Context(), &ec2.DisassociateAddressInput{AssociationId: moved.AssociationId})

@@ -36,7 +36,8 @@ var (
 // The tests are at clientIP on a bridge with the hosts. Public addresses are on that link too.
 const bridge, clientIP, publicPool = "hosts", "10.99.0.1", "100.80.0.0/16"
 
-// TestMain runs the tests again in new namespaces. When they end, the kernel kills all that they have started.
+// TestMain runs the tests again in new namespaces. When the tests end, the kernel kills all processes that they have
+// started.
 func TestMain(m *testing.M) {
 	if os.Getenv("HOSTS_TEST_INSIDE") != "" {
 		os.Exit(m.Run())
@@ -70,7 +71,8 @@ func runInside(bin string) error {
 	return cmd.Run()
 }
 
-// buildTiny returns the folder of the tiny image. If the cache lacks it, that needs the network of this machine.
+// buildTiny returns the directory of the tiny image. If the image is not cached, building it needs the network outside
+// the namespace.
 func buildTiny(dir string) (string, error) {
 	cache, err := testutil.Cache()
 	if err != nil {
@@ -106,31 +108,31 @@ func eventually(t testing.TB, what string, try func() error) {
 	}
 }
 
-// region is a cluster whose members are hosts.
+// region is a cluster whose nodes are hosts.
 type region struct {
 	hosts  []*host
 	stores []*host     // see -hosts.stores
-	ec2    *ec2.Client // of a member that is alive
+	ec2    *ec2.Client // a client of a node that is alive
 	image  string
 	key    ssh.Signer // of the key pair "test"
-	group  string     // lets ssh and HTTP in, in the default VPC
+	group  string     // admits ssh and HTTP, in the default VPC
 }
 
-// host is a simulated machine with a server.
+// host is a simulated host that runs a server.
 type host struct {
 	*harness.Server
 	region            *region
 	id, name, ip, dir string
-	off, cut, hung    bool // it has no power; it does not reach the other hosts; its server is stopped
+	off, cut, hung    bool // without power; partitioned from the other hosts; server suspended
 }
 
 var (
 	sharedRegion *region
-	machines     atomic.Int32
+	hostCount    atomic.Int32
 )
 
-// shared returns three hosts with real guests, which the tests use one after the other. At the end of a test all is
-// terminated, and nothing may be left on any host.
+// shared returns three hosts with real guests, which the tests use one after the other. At the end of a test all
+// instances are terminated, and nothing may be left on any host.
 func shared(t testing.TB) *region {
 	if sharedRegion == nil {
 		r := new(region)
@@ -168,7 +170,7 @@ func (r *region) start(t testing.TB, hosts int, hypervisor string, args ...strin
 	r.prepare(t)
 }
 
-// prepare makes what launches need.
+// prepare creates the resources that launches need.
 func (r *region) prepare(t testing.TB) {
 	var err error
 	r.image, err = importTiny(r.alive().Server)
@@ -176,7 +178,7 @@ func (r *region) prepare(t testing.TB) {
 	r.allowSSH(t)
 }
 
-// addStores starts members that run no instances. The hosts that follow are compute-only.
+// addStores starts nodes that run no instances. Hosts that are added later are compute-only.
 func (r *region) addStores(t testing.TB, n int, args ...string) {
 	for range n {
 		r.stores = append(r.stores, r.join(t, "off", args...))
@@ -204,9 +206,9 @@ func (r *region) join(t testing.TB, hypervisor string, args ...string) *host {
 	return r.serve(t, hypervisor, args...)
 }
 
-// serve starts a server on a new machine.
+// serve starts a server on a new host.
 func (r *region) serve(t testing.TB, hypervisor string, args ...string) *host {
-	n := machines.Add(1)
+	n := hostCount.Add(1)
 	h := &host{region: r, name: fmt.Sprint("host", n), ip: fmt.Sprint("10.99.0.", 10+n)}
 	h.dir = filepath.Join(os.Getenv("HOSTS_TEST_INSIDE"), h.name)
 	h.makeDisk(t)
@@ -268,7 +270,8 @@ func (h *host) kill(testing.TB) {
 	h.region.ec2 = h.region.alive().client()
 }
 
-// powerCut kills all processes of the host, and removes its network. With -hosts.disks it loses what it has not synced.
+// powerCut kills all processes of the host, and removes its network. With -hosts.disks the host loses what it has not
+// synced.
 func (h *host) powerCut(t testing.TB) {
 	h.halt(t)
 	h.dropUnsynced(t)
@@ -291,7 +294,7 @@ func (h *host) partition(t testing.TB) {
 	h.region.ec2 = h.region.alive().client()
 }
 
-// revive undoes any death, and waits until the host is up.
+// revive undoes any fault, and waits until the host is up.
 func (h *host) revive(t testing.TB) {
 	t.Helper()
 	if h.off {
@@ -318,7 +321,7 @@ func (r *region) alive() *host {
 	return all[max(0, slices.IndexFunc(all, (*host).alive))]
 }
 
-// cluster runs "aureole cluster" on a member that is alive, again if it fails.
+// cluster runs "aureole cluster" on a node that is alive, and retries if the command fails.
 func (r *region) cluster(t testing.TB, args ...string) (out string) {
 	t.Helper()
 	eventually(t, "aureole cluster", func() (err error) {
@@ -368,7 +371,8 @@ func (r *region) status(t testing.TB) map[string]hostStatus {
 	return all
 }
 
-// settle waits until the hosts that are alive are up, and if that is all of them, until any one may fail.
+// settle waits until the live hosts are up. If all hosts are alive, it also waits until the cluster tolerates the
+// failure of any one.
 func (r *region) settle(t testing.TB) {
 	t.Helper()
 	eventually(t, "hosts come up", func() error {
@@ -388,7 +392,7 @@ func (r *region) settle(t testing.TB) {
 	}
 }
 
-// find returns the host of an instance, and what that says of it.
+// find returns the host of an instance, and the status that the host reports for the instance.
 func (r *region) find(t testing.TB, id string) (on *host, i instanceStatus) {
 	t.Helper()
 	eventually(t, "host of "+id, func() error {

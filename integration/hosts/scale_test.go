@@ -29,14 +29,15 @@ import (
 var (
 	instances = flag.Int("hosts.instances", 5000, "how many instances the benchmarks launch")
 	callers   = flag.Int("hosts.clients", 16, "clients that launch them")
-	single    = flag.String("hosts.single", "", "binary for the single machine of BenchmarkManyInstances, such as an earlier version")
+	single    = flag.String("hosts.single", "", "binary for the single node of BenchmarkManyInstances, such as an earlier version")
 )
 
-// BenchmarkManyInstances launches instances of the in-memory driver, 20 a call: on a single machine, and on 20
-// compute-only hosts of one or three members that have the store.
+// BenchmarkManyInstances launches instances of the in-memory driver, 20 per call: on a single node, and on 20
+// compute-only hosts that use one or three nodes with the store.
 //
-// All share this machine. With "apart", what answers the API shares one processor with the clients. The hosts have another; for
-// a single machine that is only its libvirtd. The rate at which instances begin to run is limited by this machine either way.
+// All processes run on this computer. With "apart", the node that serves the API shares one processor with the clients,
+// and the hosts have another; for a single node that is only its libvirtd. Either way, this computer limits the rate at
+// which instances start running.
 func BenchmarkManyInstances(b *testing.B) {
 	for _, c := range []struct {
 		name          string
@@ -92,8 +93,8 @@ func pinProcessors(b *testing.B, r *region) {
 	time.Sleep(1500 * time.Millisecond) // until the runtimes have adjusted GOMAXPROCS
 }
 
-// BenchmarkOneMoreHost compares what 3 stores and 20 hosts with 5,000 instances use at rest, with and without further hosts.
-// One of those would be lost in the noise, so it takes ten. They are stopped and started in turns.
+// BenchmarkOneMoreHost compares what 3 stores and 20 hosts with 5,000 instances consume when idle, with and without
+// further hosts. One more host would be lost in the noise, so it adds ten, which it alternately stops and starts.
 func BenchmarkOneMoreHost(b *testing.B) {
 	const hosts, more, turns, span = 20, 10, 4, 10 * time.Second
 	flags := []string{"--election-timeout", "500ms", "--host-lease", "20s"} // the defaults
@@ -148,7 +149,8 @@ func cpuTime(b *testing.B, of []*host) (mean time.Duration) {
 	return mean
 }
 
-// undecoded reads answers without giving them to the SDK, which would take longer for them than the server. It counts their instances.
+// undecoded reads responses and counts their instances without passing them to the SDK, which would take longer to
+// decode them than the server takes to produce them.
 type undecoded struct {
 	ec2.HTTPClient
 	instances atomic.Int64

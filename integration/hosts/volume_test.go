@@ -68,7 +68,7 @@ func (v *volume) sumAfter(t testing.TB, g *guest, command string) string {
 	return g.sh(t, fmt.Sprintf("set -eo pipefail; d=%s; until [ -b $d ]; do sleep 0.2; done; %s; dd if=$d bs=1M count=4 iflag=direct status=none | md5sum", v.device(), command))
 }
 
-// write changes one MiB, past the cache of the guest and without a flush.
+// write changes one MiB, bypassing the guest's cache and without a flush.
 func (v *volume) write(t testing.TB, g *guest, mib int) {
 	t.Helper()
 	v.sum = v.sumAfter(t, g, fmt.Sprint("dd if=/dev/urandom of=$d bs=1M count=1 oflag=direct status=none seek=", mib))

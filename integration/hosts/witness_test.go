@@ -18,8 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// A witness reports on its console, which needs no network and no server. One loop appends numbered lines to a file system that is
-// mounted "sync", and says each number afterwards. The other only ticks. Neither starts processes, which are slow without KVM.
+// A witness is a guest that reports on its console, which needs no network and no server. One loop appends numbered
+// lines to a file system that is mounted "sync", and prints each number afterwards. The other loop only ticks. Neither
+// starts processes, which are slow without KVM.
 const (
 	lineSize      = 64
 	witnessScript = `set -e; mount -o remount,noatime,sync /; truncate -s %d /root/lines; mkfifo /tmp/never; set +e; trap '' HUP
@@ -43,7 +44,7 @@ func (w *witness) consoleOn(h *host) string {
 	return filepath.Join(h.Data[0], "machines", "instances", w.id, "console.log")
 }
 
-// listen returns all that the guest has said.
+// listen returns all console output of the guest so far.
 func (w *witness) listen(t testing.TB) string {
 	if w.console != nil {
 		more, err := io.ReadAll(w.console)
@@ -91,10 +92,10 @@ func (w *witness) awaitWrites(t testing.TB) {
 	})
 }
 
-// awaitVM waits until a host has begun to make a machine for the instance, or has removed it.
+// awaitVM waits until a host has begun to create a VM for the instance, or has removed the VM.
 func (w *witness) awaitVM(t testing.TB, h *host, want bool) {
 	t.Helper()
-	eventually(t, fmt.Sprintf("%s has a machine for %s: want %v", h.name, w.id, want), func() error {
+	eventually(t, fmt.Sprintf("%s has a VM for %s: want %v", h.name, w.id, want), func() error {
 		if _, err := os.Stat(w.consoleOn(h)); (err == nil) != want {
 			return errors.New("it is not so")
 		}
@@ -102,8 +103,8 @@ func (w *witness) awaitVM(t testing.TB, h *host, want bool) {
 	})
 }
 
-// check fails unless the guest at the public address has the private one, and every line that was ever reported. It reports whether
-// the guest has booted since begin.
+// check fails unless the guest at the public address has the instance's private address, and every line that was ever
+// reported. It reports whether the guest has booted since begin.
 func (w *witness) check(t testing.TB) (booted bool) {
 	t.Helper()
 	last, sum := w.synced(t), md5.New()
@@ -120,12 +121,12 @@ func (w *witness) check(t testing.TB) (booted bool) {
 	return !strings.HasPrefix(got, w.boot)
 }
 
-// checkARP fails unless h alone answers for the public address of the guest.
+// checkARP fails unless only h responds to ARP requests for the public address of the guest.
 func (g *guest) checkARP(t testing.TB, h *host) {
 	t.Helper()
 	mac := h.run(t, "cat", "/sys/class/net/eth0/address")
 	awaitText(t, mac, func(t testing.TB) string {
-		out, _ := exec.Command("busybox", "arping", "-b", "-w", "1", "-I", bridge, g.public).CombinedOutput() // fails without an answer
+		out, _ := exec.Command("busybox", "arping", "-b", "-w", "1", "-I", bridge, g.public).CombinedOutput() // fails if nobody responds
 		if strings.Count(string(out), "reply from") != strings.Count(string(out), mac) {
 			t.Fatalf("another host responds to ARP, want only %s: %s", mac, out)
 		}
@@ -133,7 +134,7 @@ func (g *guest) checkARP(t testing.TB, h *host) {
 	})
 }
 
-// mirrorHost waits until a guest could be recovered, and returns where.
+// mirrorHost waits until a guest could be recovered, and returns the host that would take over.
 func (g *guest) mirrorHost(t testing.TB) (second *host) {
 	t.Helper()
 	eventually(t, "mirrors of "+g.id, func() error {

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestCLIDescribesNetworks: the AWS CLI's describe commands with filters, queries and pages.
+// TestCLIDescribesNetworks runs the AWS CLI's describe commands with filters, queries and pages.
 func TestCLIDescribesNetworks(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	aws := func(t testing.TB, args ...string) string {

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestNewAccountHasADefaultVPC: an account begins with a VPC where instances can be launched without further ado.
+// A new account has a VPC in which instances can be launched without any setup.
 func TestNewAccountHasADefaultVPC(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
@@ -64,7 +64,7 @@ func TestNewAccountHasADefaultVPC(t *testing.T) {
 	}
 }
 
-// TestConcurrentFirstCallsCreateOneDefaultVPC: many first calls of a new account make one default VPC, and it sees nothing of others.
+// Many concurrent first calls of a new account create one default VPC, and the account sees nothing of other accounts.
 func TestConcurrentFirstCallsCreateOneDefaultVPC(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	const key, secret = "AKIAAUREOLENETWORK01", "sEcRet/key+0123456789abcdefABCDEF9999999"
@@ -103,7 +103,7 @@ func TestConcurrentFirstCallsCreateOneDefaultVPC(t *testing.T) {
 	}
 }
 
-// TestSecurityGroupLifecycle: a group from its creation to its end, as tools do it.
+// TestSecurityGroupLifecycle takes a security group from creation to deletion, the way that tools do.
 func TestSecurityGroupLifecycle(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()
@@ -138,7 +138,7 @@ func TestSecurityGroupLifecycle(t *testing.T) {
 		aws.ToString(g.IpPermissions[2].Ipv6Ranges[0].CidrIpv6) != "2001:db8::/32" {
 		t.Errorf("permissions %+v", g.IpPermissions)
 	}
-	// What was described can be sent back to revoke it, as Terraform and Ansible do.
+	// A described rule can be sent back to revoke it, as Terraform and Ansible do.
 	testutil.MustGet(c.RevokeSecurityGroupIngress(ctx, &ec2.RevokeSecurityGroupIngressInput{GroupId: db, IpPermissions: g.IpPermissions[1:]}))(t)
 	testutil.MustGet(c.RevokeSecurityGroupEgress(ctx, &ec2.RevokeSecurityGroupEgressInput{GroupId: db, IpPermissions: g.IpPermissionsEgress}))(t)
 	if left := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{Filters: []types.Filter{by("group-id", *db)}}))(t).SecurityGroupRules; len(left) != 1 {
@@ -159,7 +159,8 @@ func TestSecurityGroupLifecycle(t *testing.T) {
 	testutil.MustGet(c.DeleteSecurityGroup(ctx, &ec2.DeleteSecurityGroupInput{GroupId: db}))(t)
 }
 
-// TestInterfacesAndAddressesSurviveAKill: interfaces and Elastic IPs, and that a kill changes nothing that was answered.
+// TestInterfacesAndAddressesSurviveAKill uses interfaces and Elastic IPs, and checks that a kill loses no acknowledged
+// change.
 func TestInterfacesAndAddressesSurviveAKill(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()

@@ -12,10 +12,10 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// none is an id that no resource has: a prefix and what follows it.
+// none, appended to a prefix, gives an id that no resource has.
 const none = "00000000000000000"
 
-// TestInvalidNetworkRequestsChangeNothing: bad input of every action that changes networks gets AWS's code and changes nothing.
+// Every action that changes networks refuses bad input with AWS's error code, and changes nothing.
 func TestInvalidNetworkRequestsChangeNothing(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := root(t, s), t.Context()

@@ -30,7 +30,7 @@ func client(t testing.TB, s *harness.Server, accessKey, secret string) *ec2.Clie
 
 func root(t testing.TB, s *harness.Server) *ec2.Client { return client(t, s, s.AccessKey, s.SecretKey) }
 
-// code is the code of a failure, or what else it says.
+// code returns the error code of a failure, or else its text.
 func code(err error) string {
 	var api smithy.APIError
 	switch {
@@ -46,7 +46,7 @@ func by(name string, values ...string) types.Filter {
 	return types.Filter{Name: aws.String(name), Values: values}
 }
 
-// snapshot is all that the account sees of networks, in text.
+// snapshot returns all network resources that the account sees, as text.
 func snapshot(t testing.TB, c *ec2.Client) string {
 	t.Helper()
 	ctx := context.WithoutCancel(t.Context())
