@@ -30,7 +30,7 @@ func TestComputeOnlyNodeServesWithoutStoring(t *testing.T) {
 	m.check(14)
 	for _, s := range m.settle().Nodes {
 		if stores := s.Votes > 0 || s.Blobs > 0; stores != (s.Name == a.name) {
-			t.Errorf("node %+v", s)
+			t.Errorf("the status of a node is %+v; want votes or blobs on the first node only", s)
 		}
 	}
 	if status := m.cli("cluster", "status"); !strings.Contains(status, "One node has all data") {

@@ -162,7 +162,7 @@ func (h *history) launch(ctx context.Context, to wire.Target, image string, roun
 			Instance instance `xml:"instancesSet>item"`
 		}
 		if reply.Status != 200 || xml.Unmarshal(reply.Body, &response) != nil {
-			h.t.Errorf("RunInstances: %d %s", reply.Status, reply.Body)
+			h.t.Errorf("RunInstances returned %d %s, want status 200 and valid XML", reply.Status, reply.Body)
 			return
 		}
 		h.mu.Lock()

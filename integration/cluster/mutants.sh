@@ -31,9 +31,9 @@ mutant 'two replicas on one node are enough' storage/blobpool/pool.go 's/!v.spre
 mutant 'any certificate is accepted' storage/peer/identity.go 's/!ed25519.Verify(/false \&\& &/' storage/peer Test
 mutant 'an outdated disk is believed' storage/pebbledb/mirrorfs/mirror.go 's/epochs\[i\] != m.epoch || //' storage/pebbledb/mirrorfs TestDisksFail
 mutant 'requests use old caches' storage/cluster/store.go 's/if s.Alone() {/if true {/' integration/cluster TestAnyNode/keys
-mutant 'a node from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestMemberFromAnOlder
+mutant 'a node from an older copy votes' $r/witness.go 's/have >= seen\[s\]/true/' $r TestNodeFromAnOlder
 mutant 'a copy forgets what it is' $r/witness.go 's/mark != nil ||/mark != nil \&\& false ||/' $r TestCopyWithout
-mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/; /VerifyLeader/d' $r TestMemberWithALater
+mutant 'a later term goes unheard' $r/heartbeat.go 's/b.terms\[g.shard\] == req.Term/true/; /VerifyLeader/d' $r TestNodeWithALater
 mutant 'two candidates split the vote' $r/election.go 's/if !g.giveWay(string(req.ID)) || \(.*\) {/if false {/; /^\tg.giveWay/d' $r TestCandidates
 mutant 'a read waits for a lost leader' $r/election.go 's/(\*cancel)()//' $r TestFailover
 mutant 'a backup does not wait for one moment' $r/pause.go 's/for range 4 {/& return f();/' $r TestPause

@@ -65,7 +65,7 @@ func TestGrowAndReplaceEveryNode(t *testing.T) {
 		}
 	}
 	if s := a.settle(); s.Tolerates != 1 {
-		t.Fatalf("three nodes: %+v", s)
+		t.Fatalf("the status with three nodes is %+v, want it to tolerate one failure", s)
 	}
 	b.refuses("drain it first", "cluster", "remove", a.name)
 	b.refuses("stop it before", "cluster", "remove", "--force", a.name)
@@ -92,7 +92,7 @@ func TestGrowAndReplaceEveryNode(t *testing.T) {
 	testutil.Must(t, b.Stop(t.Context()))
 	d.settle()
 	if out := e.cli("admin", "scrub"); !strings.Contains(out, `"shardsDiffering": 0`) {
-		t.Errorf("scrub: %s", out)
+		t.Errorf("the scrub printed %s, want no differing shards", out)
 	}
 	c.Kill()
 	e.check(n + 7)

@@ -83,7 +83,7 @@ func TestImagesKeepTheirBlocksThroughBuckets(t *testing.T) {
 	}
 	stored := download(*store(restored))
 	if got += sh("tar xOf object kernel; tar xOf object initrd"); got != "sealed /dev/sda1 true map[1:1] /dev/sdb true map[2:2] /dev/sdc true map[3:3]Linux\nfiles\n" {
-		t.Errorf("restored is %s", got)
+		t.Errorf("the restored image is %s, want the description, blocks, kernel and initrd of the original", got)
 	}
 
 	if _, err := c.CreateRestoreImageTask(ctx, &ec2.CreateRestoreImageTaskInput{Bucket: bucket, ObjectKey: new("two.ova")}); code(err) != "InvalidParameter" {
@@ -110,6 +110,6 @@ func TestImagesKeepTheirBlocksThroughBuckets(t *testing.T) {
 		}
 	}
 	if left := testutil.MustGet(filepath.Glob(filepath.Join(c.Data[0], "scratch", "*")))(t); len(left) != 0 {
-		t.Errorf("left: %v", left)
+		t.Errorf("the scratch directory still has %v, want it empty", left)
 	}
 }

@@ -122,7 +122,7 @@ func TestSecurityGroupsFilterPackets(t *testing.T) {
 		t.Errorf("with a token: %q", got)
 	}
 	if got := bShell.do(t, "imds meta-data/ami-launch-index"); got != "1" {
-		t.Errorf("launch index %q", got)
+		t.Errorf("the metadata of the second instance has the launch index %q, want 1", got)
 	}
 	c.secondHop(t, aShell, a)
 }

@@ -52,7 +52,7 @@ func TestImportSnapshot(t *testing.T) {
 			return fmt.Sprint(*task.Status == "active")
 		})
 		if output := aws.ToString(task.StatusMessage); (*task.Status == "completed") != (fault == "") || !strings.Contains(output, fault) {
-			t.Fatalf("%s is %s: %s", name, *task.Status, output)
+			t.Fatalf("the import of %s is %s with the message %q; want it completed for a valid disk, and the reason otherwise", name, *task.Status, output)
 		}
 		if fault != "" {
 			continue

@@ -111,7 +111,7 @@ func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 			// know yet.
 			d.wait(t, func() bool { return d.off(dies) && d.off(leaves) })
 			if i := c.await(t, dies, types.InstanceStateNameStopped, seen); reasonOf(i) != "Server.InternalError" {
-				t.Errorf("died meanwhile: %s", reasonOf(i))
+				t.Errorf("the guest that died during the outage has the reason %s, want Server.InternalError", reasonOf(i))
 			}
 			if i := c.await(t, leaves, types.InstanceStateNameStopped, seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" {
 				t.Errorf("powered off meanwhile: %s", reasonOf(i))
@@ -132,7 +132,7 @@ func TestServerSurvivesLibvirtdOutages(t *testing.T) {
 	d.wait(t, func() bool { return d.off(stays) })
 	c.await(t, stays, types.InstanceStateNameStopped, seen)
 	if got := c.readyz(t); len(got) > 0 {
-		t.Errorf("/readyz says %q", got)
+		t.Errorf("/readyz reports the limitations %q, want none", got)
 	}
 }
 
@@ -152,7 +152,7 @@ func (c *cloud) readyz(t *testing.T) []string {
 		t.Fatal(err)
 	}
 	if !output.Ready || resp.StatusCode != http.StatusOK {
-		t.Fatalf("/readyz: %s %+v", resp.Status, output)
+		t.Fatalf("/readyz returned %s %+v, want 200 and ready", resp.Status, output)
 	}
 	return output.Limits
 }

@@ -71,7 +71,7 @@ func TestHibernationKeepsProcesses(t *testing.T) {
 		return err == nil && info.Size() > 8<<20
 	})
 	if why := reasonOf(m.await(t, m.id, "stopped", 3*boot)); why != "Client.UserInitiatedHibernate" {
-		t.Fatalf("stopped by %s", why)
+		t.Fatalf("the hibernated instance has the reason %s, want Client.UserInitiatedHibernate", why)
 	}
 	noticed := time.After(6 * time.Second) // the shortest sleep that the tiny image notices
 	m.noLeaks(t)

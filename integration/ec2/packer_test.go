@@ -34,11 +34,11 @@ func TestPackerBuildsABootableImage(t *testing.T) {
 	}
 	keys, err := c.DescribeKeyPairs(t.Context(), &ec2.DescribeKeyPairsInput{})
 	if err != nil || len(keys.KeyPairs) != 0 {
-		t.Errorf("left: %+v, %v", keys, err)
+		t.Errorf("after the build DescribeKeyPairs returned %+v, %v; want no key pairs", keys, err)
 	}
 	groups, err := c.DescribeSecurityGroups(t.Context(), &ec2.DescribeSecurityGroupsInput{})
 	if err != nil || len(groups.SecurityGroups) != 1 {
-		t.Errorf("left: %+v, %v", groups, err)
+		t.Errorf("after the build DescribeSecurityGroups returned %+v, %v; want only the default group", groups, err)
 	}
 	named := []types.Filter{{Name: aws.String("name"), Values: []string{"made by packer"}}}
 	c.image = *testutil.MustGet(c.DescribeImages(t.Context(), &ec2.DescribeImagesInput{Filters: named}))(t).Images[0].ImageId

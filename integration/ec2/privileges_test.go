@@ -25,7 +25,7 @@ func TestUnprivilegedServerServesOnlyObjects(t *testing.T) {
 	says := func(s string) bool { return strings.Contains(s, why) }
 	for deadline := time.Now().Add(30 * time.Second); !slices.ContainsFunc(c.readyz(t), says); time.Sleep(50 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("/readyz says %q", c.readyz(t))
+			t.Fatalf("/readyz reports %q, want it to name the missing privileges", c.readyz(t))
 		}
 	}
 	_, err := c.RunInstances(t.Context(), &ec2.RunInstancesInput{ImageId: aws.String("ami-0123456789abcdef0"), InstanceType: types.InstanceTypeT3Nano,
@@ -34,7 +34,7 @@ func TestUnprivilegedServerServesOnlyObjects(t *testing.T) {
 		t.Errorf("a launch: %v", err)
 	}
 	if out, err := c.DescribeInstances(t.Context(), &ec2.DescribeInstancesInput{}); err != nil || len(out.Reservations) != 0 {
-		t.Errorf("describing: %v, %v", out, err)
+		t.Errorf("DescribeInstances returned %v, %v; want no reservations", out, err)
 	}
 	cfg, err := config.LoadDefaultConfig(t.Context(), config.WithRegion(c.Region), config.WithBaseEndpoint(c.Endpoint),
 		config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(c.AccessKey, c.SecretKey, "")))

@@ -63,7 +63,7 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 	powerOff(stopsShell, stops)
 	if i := c.await(t, stops, types.InstanceStateNameStopped, seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" ||
 		!strings.Contains(aws.ToString(i.StateTransitionReason), "Client.InstanceInitiatedShutdown") {
-		t.Errorf("powered off: %s, %q", reasonOf(i), aws.ToString(i.StateTransitionReason))
+		t.Errorf("after poweroff the reasons are %s and %q, want Client.InstanceInitiatedShutdown", reasonOf(i), aws.ToString(i.StateTransitionReason))
 	}
 	powerOff(endsShell, ends)
 	if i := c.await(t, ends, types.InstanceStateNameTerminated, seen); reasonOf(i) != "Client.InstanceInitiatedShutdown" {
@@ -98,7 +98,7 @@ func TestGuestShutdownIsReportedWithItsReason(t *testing.T) {
 		}
 	}
 	if i := c.await(t, stops, types.InstanceStateNameStopped, seen); reasonOf(i) != "Server.InternalError" {
-		t.Errorf("crashed: %s", aws.ToString(i.StateReason.Message))
+		t.Errorf("the crashed instance has the reason %q, want Server.InternalError", aws.ToString(i.StateReason.Message))
 	}
 	c.noLeaks(t)
 }

@@ -71,25 +71,25 @@ func TestEveryActionRefusesBadInput(t *testing.T) {
 	for _, a := range built {
 		status, code, _ := ask("Action=" + a + "&Colour=red")
 		if code != "UnknownParameter" && code != "MissingParameter" || status != 400 {
-			t.Errorf("%s: unknown parameter: %d %s", a, status, code)
+			t.Errorf("%s with an unknown parameter returned %d %s, want 400 UnknownParameter or MissingParameter", a, status, code)
 		}
 		status, code, message := ask("Action=" + a)
 		switch {
 		case status == 200, code == "MissingParameter", code == "UnsupportedOperation", code == "DefaultVpcAlreadyExists", strings.HasPrefix(code, "Invalid"):
 		default:
-			t.Errorf("%s: no parameters: %d %s %s", a, status, code, message)
+			t.Errorf("%s without parameters returned the unexpected result %d %s %s", a, status, code, message)
 		}
 		if status == 200 && !strings.HasPrefix(a, "Describe") && !strings.HasPrefix(a, "Get") && !strings.HasPrefix(a, "List") && !needsNone[a] {
 			t.Errorf("%s: succeeded without parameters", a)
 		}
 		if strings.HasPrefix(a, "Describe") {
 			if _, code, _ := ask("Action=" + a + "&Filter.1.Name=nonsense&Filter.1.Value.1=x"); code != "InvalidParameterValue" && code != "UnknownParameter" && code != "MissingParameter" {
-				t.Errorf("%s: unknown filter: %s", a, code)
+				t.Errorf("%s with an unknown filter returned %q, want an invalid, unknown or missing parameter", a, code)
 			}
 		}
 		if status, code, message := ask("Action=" + a + "&DryRun=maybe"); status != 400 || code == "UnknownParameter" && a != "DescribeFleets" && !strings.Contains(message, "DryRun") ||
 			code != "InvalidParameterValue" && code != "MissingParameter" && code != "UnknownParameter" {
-			t.Errorf("%s: no boolean: %d %s %s", a, status, code, message)
+			t.Errorf("%s with an invalid boolean returned %d %s %s, want an invalid, unknown or missing parameter", a, status, code, message)
 		}
 	}
 	for _, a := range unsupported {
@@ -122,6 +122,6 @@ func TestSeparateAccountHasItsOwnDefaultVPC(t *testing.T) {
 		return id
 	}
 	if a, b := id(mine.Body), id(theirs.Body); a == b || !strings.HasPrefix(a, "vpc-") || !strings.HasPrefix(b, "vpc-") {
-		t.Errorf("%q and %q: %s", a, b, mine.Body)
+		t.Errorf("the two accounts have the VPCs %q and %q, want two different ids; first response: %s", a, b, mine.Body)
 	}
 }

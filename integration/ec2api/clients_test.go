@@ -23,7 +23,7 @@ func TestCLIManagesResources(t *testing.T) {
 					Args: append([]string{"--endpoint-url", s.Endpoint, "--output", "json"}, args...)})
 				if into != nil {
 					if err := json.Unmarshal([]byte(out), into); err != nil {
-						t.Fatalf("%v: %v in %s", args, err, out)
+						t.Fatalf("decoding the output of aws %v failed: %v in %s", args, err, out)
 					}
 				}
 			}

@@ -34,7 +34,7 @@ func TestResponsesAreCompressedOnRequest(t *testing.T) {
 			return reply.Body, false
 		}
 		if reply.Header.Get("Vary") != "accept-encoding" {
-			t.Errorf("Vary: %q", reply.Header.Get("Vary"))
+			t.Errorf("the Vary header is %q, want accept-encoding", reply.Header.Get("Vary"))
 		}
 		z, err := gzip.NewReader(bytes.NewReader(reply.Body))
 		if err != nil {

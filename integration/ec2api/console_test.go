@@ -107,7 +107,7 @@ func TestInstanceTerminatesIfConsoleCannotBeSaved(t *testing.T) {
 	f.await(c, map[string]types.InstanceStateName{"one": "terminated"})
 	out := ok[ec2.GetConsoleOutputOutput](t)(c.GetConsoleOutput(ctx, &ec2.GetConsoleOutputInput{InstanceId: aws.String(id)}))
 	if aws.ToString(out.Output) != "" {
-		t.Errorf("output %q", aws.ToString(out.Output))
+		t.Errorf("GetConsoleOutput returned %q, want no output", aws.ToString(out.Output))
 	}
 	if _, err := os.Stat(filepath.Dir(log)); !os.IsNotExist(err) {
 		t.Errorf("the directory of the terminated instance was not removed: %v", err)

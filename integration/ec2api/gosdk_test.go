@@ -61,7 +61,7 @@ func TestGoSDKManagesResources(t *testing.T) {
 				KeyName: aws.String("imported " + string(kind)), PublicKeyMaterial: []byte(*got.PublicKey),
 			}))
 			if same := *imported.KeyFingerprint == *made.KeyFingerprint; same != (kind == types.KeyTypeEd25519) {
-				t.Errorf("%s: %s and %s", kind, *imported.KeyFingerprint, *made.KeyFingerprint)
+				t.Errorf("%s: the imported key has the fingerprint %s and the created key %s; want them equal only for ED25519", kind, *imported.KeyFingerprint, *made.KeyFingerprint)
 			}
 		}
 		all := ok[ec2.DescribeKeyPairsOutput](t)(c.DescribeKeyPairs(ctx, &ec2.DescribeKeyPairsInput{Filters: []types.Filter{filter("tag:Name", "*"), filter("key-name", "r?a")}})).KeyPairs

@@ -39,7 +39,7 @@ func TestAccountsAreIsolated(t *testing.T) {
 		reply, _ := f.ask(t, f.owner, form)
 		for _, id := range anyID.FindAllString(string(reply.Body), -1) {
 			if strings.Contains(before, id) && !strings.Contains(form, id) && !slices.Contains(public, id) {
-				t.Errorf("%s shows %s", form, id)
+				t.Errorf("the response to %s reveals the other account's %s", form, id)
 			}
 		}
 		return varying.ReplaceAllString(string(reply.Body), "")

@@ -36,7 +36,7 @@ func TestRareLaunchOptionsRoundTrip(t *testing.T) {
 	run.PrivateDnsNameOptions, run.ClientToken = nil, nil // the SDK has set the token
 	second := ok[ec2.RunInstancesOutput](t)(c.RunInstances(ctx, run)).Instances[0]
 	if !strings.HasPrefix(*second.PrivateDnsName, "ip-172-31-") {
-		t.Errorf("name %s", *second.PrivateDnsName)
+		t.Errorf("the private DNS name is %s, want the prefix ip-172-31-", *second.PrivateDnsName)
 	}
 	run.NetworkPerformanceOptions.BandwidthWeighting, run.ClientToken = types.InstanceBandwidthWeightingVpc1, nil
 	_, err := c.RunInstances(ctx, run)

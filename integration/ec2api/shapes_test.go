@@ -35,7 +35,7 @@ func TestResponsesMatchRecordedShapes(t *testing.T) {
 	f := shapesFixture(t)
 	files, err := filepath.Glob("testdata/shapes/*.txt")
 	if err != nil || len(files) < 25 {
-		t.Fatalf("%d files, %v", len(files), err)
+		t.Fatalf("found %d files of shapes (error %v), want at least 25", len(files), err)
 	}
 	slices.SortStableFunc(files, func(a, b string) int { return len(changes(a)) - len(changes(b)) }) // read-only requests come first
 	for _, file := range files {

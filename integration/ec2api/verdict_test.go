@@ -70,7 +70,7 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 	}
 	if v.Allowed == nil || *v.Allowed || v.ExplicitDeny == nil || *v.ExplicitDeny || v.Context.Principal.Name != "nobody" || v.Context.Action != "ec2:DeleteVpc" ||
 		v.Context.Resource != arn || keys["ec2:region"] != "us-east-1" || keys["ec2:vpcid"] != f.names["vpcdefault"] || v.MatchedStatements.Items == nil || len(v.MatchedStatements.Items) > 0 {
-		t.Errorf("decoded: %s", out)
+		t.Errorf("the decoded message is %s; want the context of the request and no matched statements", out)
 	}
 	// For an explicit denial, the details list the denying statements and no others.
 	f.policy(t, allow("ec2:*", "*"), strings.Replace(deny("ec2:Delete* ec2:StopInstances", "ARN:vpc/*", `"StringEquals": {"aws:RequestedRegion": ["us-east-1", "eu-west-1"]}`), "{", `{"Sid": "keep", `, 1), deny("ec2:DeleteSubnet", "*"))
@@ -78,12 +78,12 @@ func TestEncodedAuthorizationMessage(t *testing.T) {
 	_, denied, _ := strings.Cut(a.Message, ". Encoded authorization failure message: ")
 	v, out = decode(denied)
 	if !*v.ExplicitDeny || *v.Allowed || len(v.MatchedStatements.Items) != 1 {
-		t.Fatalf("denied: %s", out)
+		t.Fatalf("the decoded message is %s, want an explicit denial by one statement", out)
 	}
 	m := v.MatchedStatements.Items[0]
 	if m.StatementID != "keep" || m.Effect != "DENY" || len(m.Principals.Items) != 1 || m.PrincipalGroups == nil || fmt.Sprint(m.Actions.Items) != "[{ec2:Delete*} {ec2:StopInstances}]" ||
 		fmt.Sprint(m.Resources.Items) != "[{"+strings.Replace(arn, f.names["vpcdefault"], "*", 1)+"}]" || fmt.Sprint(m.Conditions.Items) != "[{aws:requestedregion {[{us-east-1} {eu-west-1}]}}]" {
-		t.Errorf("denied: %s", out)
+		t.Errorf("the decoded message is %s, want the denying statement as it is in the policy", out)
 	}
 
 	other := []byte(encoded)

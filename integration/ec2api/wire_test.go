@@ -210,7 +210,7 @@ func TestGetCallerIdentity(t *testing.T) {
 		}
 		who.Code, who.Arn = "", ""
 		if err := xml.Unmarshal(reply.Body, &who); err != nil {
-			t.Fatalf("%v in %s", err, reply.Body)
+			t.Fatalf("decoding the response failed: %v in %s", err, reply.Body)
 		}
 		return reply.Status
 	}
@@ -237,6 +237,6 @@ func TestGetCallerIdentity(t *testing.T) {
 	r := post(form)
 	r.Host = c.s.Host
 	if status := ask(r); status != 403 || who.Code != "MissingAuthenticationToken" {
-		t.Errorf("unsigned: %d %+v", status, who)
+		t.Errorf("an unsigned request returned %d %+v, want 403 MissingAuthenticationToken", status, who)
 	}
 }

@@ -75,7 +75,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	for range 3 {
 		g := r.launch(t, apart)
 		if i := g.await(t, "running"); *i.Placement.GroupName != "apart" {
-			t.Errorf("placement %+v", i.Placement)
+			t.Errorf("the placement is %+v, want the group apart", i.Placement)
 		}
 		on[r.hostOf(t, g.id)] = g
 	}
@@ -113,7 +113,7 @@ func placeDrainAndRemove(t *testing.T, r *region) {
 	r.cluster(t, "remove", "--force", c.name)
 	r.hosts = r.hosts[:3]
 	if why := stateReason(on[c].await(t, "stopped")); !strings.Contains(why, "lost for good") {
-		t.Errorf("reason %q", why)
+		t.Errorf("the state reason is %q, want it to say that the host is lost for good", why)
 	}
 	_, err = r.ec2.StartInstances(ctx, &ec2.StartInstancesInput{InstanceIds: []string{on[c].id}}, noRetry)
 	wantRefusal(t, err, "the host that has its volumes is lost")

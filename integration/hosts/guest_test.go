@@ -131,7 +131,7 @@ func (g *guest) sh(t testing.TB, command string) string {
 	testutil.Must(t, err)
 	out, err := session.CombinedOutput(command)
 	if err != nil {
-		t.Fatalf("%s in %s: %v: %s", command, g.id, err, out)
+		t.Fatalf("the command %q failed in %s: %v: %s", command, g.id, err, out)
 	}
 	return strings.TrimSpace(string(out))
 }

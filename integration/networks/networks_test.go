@@ -20,7 +20,7 @@ func TestNewAccountHasADefaultVPC(t *testing.T) {
 	c, ctx := root(t, s), t.Context()
 	vpcs := testutil.MustGet(c.DescribeVpcs(ctx, &ec2.DescribeVpcsInput{Filters: []types.Filter{by("is-default", "true"), by("cidr", "172.31.*")}}))(t).Vpcs
 	if len(vpcs) != 1 || aws.ToString(vpcs[0].CidrBlock) != "172.31.0.0/16" || vpcs[0].State != types.VpcStateAvailable {
-		t.Fatalf("default VPCs: %+v", vpcs)
+		t.Fatalf("the default VPCs are %+v, want one available VPC with 172.31.0.0/16", vpcs)
 	}
 	vpc := aws.ToString(vpcs[0].VpcId)
 	inVPC := []types.Filter{by("vpc-id", vpc)}
@@ -29,7 +29,7 @@ func TestNewAccountHasADefaultVPC(t *testing.T) {
 	for _, n := range subnets {
 		zones[aws.ToString(n.AvailabilityZone)] = true
 		if !aws.ToBool(n.DefaultForAz) || !aws.ToBool(n.MapPublicIpOnLaunch) || aws.ToInt32(n.AvailableIpAddressCount) != 4091 {
-			t.Errorf("subnet %+v", n)
+			t.Errorf("a default subnet is %+v; want it to be its zone's default, with public addresses and 4091 free addresses", n)
 		}
 	}
 	if all := testutil.MustGet(c.DescribeAvailabilityZones(ctx, nil))(t).AvailabilityZones; len(zones) != len(all) {
@@ -43,14 +43,14 @@ func TestNewAccountHasADefaultVPC(t *testing.T) {
 	}
 	groups := testutil.MustGet(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{Filters: append(inVPC, by("group-name", "default"))}))(t).SecurityGroups
 	if len(groups) != 1 || len(groups[0].IpPermissions) != 1 || len(groups[0].IpPermissionsEgress) != 1 {
-		t.Errorf("groups %+v", groups)
+		t.Errorf("the security groups are %+v, want one with one ingress and one egress rule", groups)
 	}
 	acls := testutil.MustGet(c.DescribeNetworkAcls(ctx, &ec2.DescribeNetworkAclsInput{Filters: append(inVPC, by("default", "true"))}))(t).NetworkAcls
 	if len(acls) != 1 || len(acls[0].Entries) != 4 || len(acls[0].Associations) != len(subnets) {
-		t.Errorf("ACLs %+v", acls)
+		t.Errorf("the network ACLs are %+v, want one with four entries and all subnets", acls)
 	}
 	if dhcp := testutil.MustGet(c.DescribeDhcpOptions(ctx, &ec2.DescribeDhcpOptionsInput{DhcpOptionsIds: []string{aws.ToString(vpcs[0].DhcpOptionsId)}}))(t).DhcpOptions; len(dhcp) != 1 {
-		t.Errorf("DHCP options %+v", dhcp)
+		t.Errorf("the DHCP options of the VPC are %+v, want one set", dhcp)
 	}
 	for name, want := range map[types.VpcAttributeName]bool{types.VpcAttributeNameEnableDnsSupport: true, types.VpcAttributeNameEnableDnsHostnames: true} {
 		a := testutil.MustGet(c.DescribeVpcAttribute(ctx, &ec2.DescribeVpcAttributeInput{VpcId: &vpc, Attribute: name}))(t)
@@ -126,7 +126,7 @@ func TestSecurityGroupLifecycle(t *testing.T) {
 			{IpProtocol: aws.String("58"), Ipv6Ranges: []types.Ipv6Range{{CidrIpv6: aws.String("2001:DB8::/32")}}},
 		}}))(t)
 	if len(in.SecurityGroupRules) != 4 || !aws.ToBool(in.Return) {
-		t.Fatalf("authorized %+v", in)
+		t.Fatalf("AuthorizeSecurityGroupIngress returned %+v, want true and four rules", in)
 	}
 	ruleIDs := ids(in.SecurityGroupRules, func(r types.SecurityGroupRule) *string { return r.SecurityGroupRuleId })
 	rules := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{Filters: []types.Filter{by("group-id", *db), by("tag:Name", "rule")}}))(t).SecurityGroupRules
@@ -136,13 +136,13 @@ func TestSecurityGroupLifecycle(t *testing.T) {
 	g := testutil.MustGet(c.DescribeSecurityGroups(ctx, &ec2.DescribeSecurityGroupsInput{GroupIds: []string{*db}}))(t).SecurityGroups[0]
 	if len(g.IpPermissions) != 3 || len(g.IpPermissions[1].IpRanges) != 2 || aws.ToString(g.IpPermissions[2].IpProtocol) != "icmpv6" ||
 		aws.ToString(g.IpPermissions[2].Ipv6Ranges[0].CidrIpv6) != "2001:db8::/32" {
-		t.Errorf("permissions %+v", g.IpPermissions)
+		t.Errorf("the group has the permissions %+v, want those that were authorized", g.IpPermissions)
 	}
 	// A described rule can be sent back to revoke it, as Terraform and Ansible do.
 	testutil.MustGet(c.RevokeSecurityGroupIngress(ctx, &ec2.RevokeSecurityGroupIngressInput{GroupId: db, IpPermissions: g.IpPermissions[1:]}))(t)
 	testutil.MustGet(c.RevokeSecurityGroupEgress(ctx, &ec2.RevokeSecurityGroupEgressInput{GroupId: db, IpPermissions: g.IpPermissionsEgress}))(t)
 	if left := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{Filters: []types.Filter{by("group-id", *db)}}))(t).SecurityGroupRules; len(left) != 1 {
-		t.Fatalf("left: %+v", left)
+		t.Fatalf("after revoking, the group has the rules %+v, want one", left)
 	} else {
 		testutil.MustGet(c.ModifySecurityGroupRules(ctx, &ec2.ModifySecurityGroupRulesInput{GroupId: db, SecurityGroupRules: []types.SecurityGroupRuleUpdate{{
 			SecurityGroupRuleId: left[0].SecurityGroupRuleId,
@@ -152,7 +152,7 @@ func TestSecurityGroupLifecycle(t *testing.T) {
 			SecurityGroupRuleDescriptions: []types.SecurityGroupRuleDescription{{SecurityGroupRuleId: left[0].SecurityGroupRuleId, Description: aws.String("any")}}}))(t)
 		r := testutil.MustGet(c.DescribeSecurityGroupRules(ctx, &ec2.DescribeSecurityGroupRulesInput{SecurityGroupRuleIds: []string{*left[0].SecurityGroupRuleId}}))(t).SecurityGroupRules[0]
 		if aws.ToString(r.CidrIpv4) != "10.0.0.0/8" || aws.ToString(r.Description) != "any" || aws.ToString(r.IpProtocol) != "-1" || aws.ToInt32(r.FromPort) != -1 {
-			t.Errorf("modified: %+v", r)
+			t.Errorf("the modified rule is %+v, want all protocols for 10.0.0.0/8 and the description any", r)
 		}
 	}
 	testutil.MustGet(c.DeleteSecurityGroup(ctx, &ec2.DeleteSecurityGroupInput{GroupName: aws.String("web")}))(t)
