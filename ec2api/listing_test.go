@@ -137,7 +137,7 @@ func TestPaginationReturnsEveryItem(t *testing.T) {
 		l.items = slices.DeleteFunc(l.items, func(s string) bool { return s == page[len(page)-1] })
 	}
 	if len(all) != 23 || !slices.IsSorted(all) {
-		t.Errorf("%d items", len(all))
+		t.Errorf("the pages contain %d items, want 23 in sorted order", len(all))
 	}
 }
 
@@ -147,7 +147,7 @@ func TestPageTokenIsBoundToItsRequest(t *testing.T) {
 	c.common.MaxResults = new(5)
 	_, next, err := l.page(c)
 	if err != nil || next == nil {
-		t.Fatal(next, err)
+		t.Fatalf("the first page returned the token %v and the error %v, want a token", next, err)
 	}
 	for name, other := range map[string]Call{
 		"action":  {Request: queryserver.Request{Action: "DescribeSubnets", Who: iam.Principal{AccountID: "1"}}},
@@ -157,7 +157,7 @@ func TestPageTokenIsBoundToItsRequest(t *testing.T) {
 	} {
 		other.common.NextToken = next
 		if _, _, err := l.page(&other); err == nil || queryerr.From(err).Code != queryerr.InvalidNextToken {
-			t.Errorf("another %s: %v", name, err)
+			t.Errorf("using the token with another %s: %v, want InvalidNextToken", name, err)
 		}
 	}
 	for _, token := range []string{"x", "!", (*next)[1:], *next + "AAAA"} {
@@ -205,7 +205,7 @@ func TestRequestedIDsAreValidated(t *testing.T) {
 
 func TestActionTableMatchesTheModel(t *testing.T) {
 	if tab, err := newTable(&Server{}); err != nil || len(tab) < 625 || tab["DescribeRegions"].run == nil || tab["ModifyFleet"].run != nil {
-		t.Errorf("%d actions: %v", len(tab), err)
+		t.Errorf("the table has %d actions (error %v), want at least 625, with a handler for DescribeRegions and none for ModifyFleet", len(tab), err)
 	}
 	if a := (action{}).partly("no x"); a.note != "no x" {
 		t.Error(a.note)

@@ -62,6 +62,6 @@ func TestPermissionsMatchAWSReference(t *testing.T) {
 		t.Errorf("%s is about no resources", action)
 	}
 	if seen < 70 {
-		t.Errorf("%d actions", seen)
+		t.Errorf("compared %d actions, want at least 70", seen)
 	}
 }

@@ -25,7 +25,7 @@ func TestTagsFor(t *testing.T) {
 		t.Errorf("tagsFor = %v, want the tags a (empty) and b=2, encoded in that order", got)
 	}
 	if none, err := tagsFor(nil, "vpc"); err != nil || encodeTags(none) != nil {
-		t.Errorf("none: %v %v", none, err)
+		t.Errorf("tagsFor without specifications = %v, %v, want no tags", none, err)
 	}
 	for _, tc := range []struct {
 		name  string

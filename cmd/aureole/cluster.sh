@@ -1,6 +1,6 @@
 #!/bin/sh
 # What "make cluster" runs: three nodes on this machine, each a simulated host (host.sh) with a directory of its own.
-# Usage: cluster.sh BINARY [DIRECTORY]. Ctrl-C turns them off and removes the network; the next run goes on with the same data.
+# Usage: cluster.sh BINARY [DIRECTORY]. Ctrl-C stops the nodes and removes the network. The next run reuses their data.
 # With AUREOLE_HYPERVISOR=off they run no instances, and nothing is installed.
 set -eu
 bin=$1 dir=${2:-data-cluster} net=198.19.254 public=198.19.253.0/24 bridge=aureole-demo
@@ -27,7 +27,7 @@ ip link set $bridge up
 ip route add $public dev $bridge
 
 start() { # number, token
-	if [ -d "$dir/$1/store" ]; then # from before the members were hosts
+	if [ -d "$dir/$1/store" ]; then # from a version in which the nodes were not simulated hosts
 		mv "$dir/$1" "$dir/data" && mkdir "$dir/$1" && mv "$dir/data" "$dir/$1/"
 	fi
 	mkdir -p "$dir/$1"

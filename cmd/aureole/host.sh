@@ -1,6 +1,6 @@
 #!/bin/sh
 # Simulates a host, for "make cluster" and integration/hosts: network, mount and UTS namespaces with a libvirtd of their own.
-# DIRECTORY is its disk; it does not see the directories beside that.
+# DIRECTORY is the host's disk. The host cannot see the sibling directories.
 #
 #   host.sh on DIRECTORY BRIDGE LINK ADDRESS/BITS GATEWAY    boots it; LINK is its name, and that of its port on the bridge
 #   host.sh run DIRECTORY COMMAND...                         runs a command on it
@@ -40,7 +40,7 @@ boot)
 	cd "$dir"
 	cat /proc/sys/kernel/random/uuid >boot_id
 	mount --bind boot_id /proc/sys/kernel/random/boot_id
-	# libvirtd looks its own name up for each machine, and would wait 10 s for a name server.
+	# libvirtd looks up its own host name for each VM, and would wait 10 s for a name server.
 	{ cat /etc/hosts; echo "127.0.1.1 $1"; } >/run/hosts
 	mount --bind /run/hosts /etc/hosts
 	if [ "${AUREOLE_HYPERVISOR:-}" != off ]; then
@@ -66,7 +66,7 @@ off)
 	uts=$(stat -L -c %i "/proc/$pid/ns/uts")
 	exec 3<"/proc/$pid/ns/uts" # so that no other namespace gets its number
 	processes() { find /proc/[0-9]*/ns/uts -lname "uts:?$uts?" 2>/dev/null | cut -d/ -f3; }
-	processes | xargs -r kill -STOP 2>/dev/null || true # so that none sees another one die
+	processes | xargs -r kill -STOP 2>/dev/null || true # so that no process sees another one die
 	nsenter -t "$pid" -n ip link delete eth0 || true
 	while [ -n "$(processes)" ]; do
 		processes | xargs -r kill -KILL 2>/dev/null || true

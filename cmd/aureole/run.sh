@@ -1,7 +1,7 @@
 #!/bin/sh
-# What "make run" does: run.sh BINARY [ARGUMENTS OF serve...]. As root it gets the machine ready for virtual machines, serves
-# S3 and EC2, and makes the tiny machine image. Where machines are impossible, or not as root, it says why and serves S3.
-# Whoever gives --hypervisor or AUREOLE_HYPERVISOR decides that alone, and nothing is installed.
+# What "make run" does: run.sh BINARY [ARGUMENTS OF serve...]. As root it prepares the host for VMs, serves
+# S3 and EC2, and creates the tiny machine image. Without root or support for VMs, it says why and serves only S3.
+# If --hypervisor or AUREOLE_HYPERVISOR is set, the script uses that value and installs nothing.
 set -eu
 
 bin=$1

@@ -66,12 +66,12 @@ func TestDeliveryResumesWhereItFailed(t *testing.T) {
 			return result
 		})
 		if !errors.Is(err, result) {
-			t.Errorf("delivery %d: %v", i, err)
+			t.Errorf("delivery %d returned %v, want %v", i, err, result)
 		}
 		testutil.Must(t, l.Close())
 	}
 	if got := strings.Join(names, " "); got != "0.json.gz 1.json.gz 1.json.gz 2.json.gz" {
-		t.Errorf("objects: %s", got)
+		t.Errorf("delivered the objects %s, want 0, 1, 1 again and 2", got)
 	}
 }
 

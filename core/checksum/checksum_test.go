@@ -65,7 +65,7 @@ func TestAlgorithmNamesAreParsed(t *testing.T) {
 			}
 		}
 		if a.Header() != checksum.HeaderPrefix+strings.ToLower(a.String()) {
-			t.Errorf("%v: header %s", a, a.Header())
+			t.Errorf("the header of %v is %s, want the prefix and the name in lower case", a, a.Header())
 		}
 		for _, name := range []string{a.Header(), strings.ToUpper(a.Header())} {
 			if got := checksum.FromHeader(name); got != a {
@@ -198,14 +198,14 @@ func TestCombineLongLengths(t *testing.T) {
 			h.Write(zeros)
 		}
 		if !bytes.Equal(half.Sum, h.Sum(nil)) {
-			t.Errorf("%v of 4 MiB", a)
+			t.Errorf("the combined %v of 4 MiB differs from the directly computed checksum", a)
 		}
 		// (A|B)|C is A|(B|C) also where lengths differ by seven orders of magnitude.
 		ab, _ := checksum.OfParts(a, checksum.FullObject, []checksum.Part{part, want})
 		left, _ := checksum.OfParts(a, checksum.FullObject, []checksum.Part{{Sum: ab.Sum, Size: part.Size + want.Size}, part})
 		right, _ := checksum.OfParts(a, checksum.FullObject, []checksum.Part{part, want, part})
 		if !left.Equal(right) {
-			t.Errorf("%v: %v and %v", a, left, right)
+			t.Errorf("combining %v in two orders gives %v and %v, want equal values", a, left, right)
 		}
 	}
 }
@@ -241,7 +241,7 @@ func TestMultiHasher(t *testing.T) {
 					m.Write(data[at:min(at+step, len(data))])
 				}
 				if m.Size() != int64(len(data)) {
-					t.Errorf("size %d", m.Size())
+					t.Errorf("Size = %d, want %d", m.Size(), len(data))
 				}
 				if etag && !bytes.Equal(m.AppendMD5(nil), sum(checksum.MD5, data)) {
 					t.Error("wrong MD5")

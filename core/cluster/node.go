@@ -115,7 +115,7 @@ func (n *Node) listen(ctx context.Context, address, toward string) error {
 		if !ip.IsGlobalUnicast() {
 			c, err := new(net.Dialer).DialContext(ctx, "udp", toward) // sends nothing
 			if err != nil {
-				return fmt.Errorf("the address of this machine is not known; name it by --cluster-address: %w", err)
+				return fmt.Errorf("the address of this host is not known; set it with --cluster-address: %w", err)
 			}
 			ip = c.LocalAddr().(*net.UDPAddr).IP
 			_ = c.Close()

@@ -253,7 +253,7 @@ func TestFollowRefusesRowsThatDoNotLoad(t *testing.T) {
 	_, err := controlstore.Follow(t.Context(), openStore(t), slog.New(slog.DiscardHandler), controlstore.Memory{
 		Prefix: "a.", What: "letters", Load: func(kv.Iterator, kv.Index) error { return bad }, Apply: func(kv.Event) {}})
 	if !errors.Is(err, bad) || !strings.Contains(err.Error(), "letters") {
-		t.Errorf("got %v", err)
+		t.Errorf("Follow returned %v, want the error of Load with the name of the rows", err)
 	}
 }
 

@@ -51,16 +51,16 @@ func FuzzNames(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string) {
 		if CheckUserName(s) == nil && (s == "" || len(s) > 64 || strings.ContainsAny(s, " /:*?\n\x00") || !utf8.ValidString(s)) {
-			t.Errorf("user name %q", s)
+			t.Errorf("CheckUserName accepted the unsafe name %q", s)
 		}
 		if CheckAccessKeyID(s) == nil && strings.ContainsAny(s, " ,/:=&%+\n") {
-			t.Errorf("access key %q", s)
+			t.Errorf("CheckAccessKeyID accepted the unsafe ID %q", s)
 		}
 		if CheckSecret(NewSecret(s)) == nil && (strings.ContainsAny(s, " \t\r\n\x00") || len(s) < MinSecret) {
-			t.Errorf("secret %q", s)
+			t.Errorf("CheckSecret accepted the invalid secret %q", s)
 		}
 		if CheckAccountID(s) == nil && (len(s) != 12 || strings.Trim(s, "0123456789") != "") {
-			t.Errorf("account %q", s)
+			t.Errorf("CheckAccountID accepted the invalid ID %q", s)
 		}
 	})
 }

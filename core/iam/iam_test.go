@@ -78,15 +78,15 @@ func TestFirstStartCreatesRoot(t *testing.T) {
 	matches(t, "account", p.AccountID, "[1-9][0-9]{11}")
 	matches(t, "canonical id", p.CanonicalID, "[0-9a-f]{64}")
 	if !p.Root || p.Anonymous || p.ARN != "arn:aws:iam::"+p.AccountID+":root" || p.AccessKeyID != id {
-		t.Errorf("principal %+v", p)
+		t.Errorf("the root's principal is %+v, want a root with the account's root ARN and the root's key", p)
 	}
 	got, err := s.Secret(ctx, id)
 	if err != nil || got.Secret != c.Secret || !reflect.DeepEqual(got.Principal, p) {
-		t.Errorf("Secret: %+v, %v", got, err)
+		t.Errorf("Secret of the root's key = %+v, %v, want the root's credential", got, err)
 	}
 	a, err := s.AccountByCanonicalID(ctx, p.CanonicalID)
 	if err != nil || a.ID != p.AccountID {
-		t.Errorf("account %+v, %v", a, err)
+		t.Errorf("looking up the root's account = %+v, %v, want the account %s", a, err, p.AccountID)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestRootOptions(t *testing.T) {
 		"bad account":        {AccountID: "12"},
 	} {
 		if _, err := with(o); err == nil {
-			t.Errorf("%s: accepted", name)
+			t.Errorf("%s: the root options were accepted, want an error", name)
 		}
 	}
 	first := iam.RootOptions{AccessKeyID: "AKIDROOT", Secret: iam.NewSecret("secret-of-root"), AccountID: "000000000012"}
@@ -140,7 +140,7 @@ func TestRootOptions(t *testing.T) {
 	}
 	id, cred := s.Root()
 	if id != "AKIDROOT" || cred.Secret != first.Secret || cred.Principal.AccountID != "000000000012" {
-		t.Errorf("root %s %+v", id, cred)
+		t.Errorf("the root has the key %s and the credential %+v, want the configured key and account", id, cred)
 	}
 	if _, _, err := s.CreateUser(t.Context(), "bob", iam.CreateUserOptions{AccessKeyID: "BOBSKEY", Secret: iam.NewSecret("secret-of-bob")}); err != nil {
 		t.Fatal(err)
@@ -153,10 +153,10 @@ func TestRootOptions(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.Secret(t.Context(), "AKIDROOT"); errs.ReasonOf(err) != iam.InvalidAccessKeyID {
-		t.Errorf("old key: %v", err)
+		t.Errorf("Secret of the replaced key: %v, want InvalidAccessKeyID", err)
 	}
 	if got, err := s.Secret(t.Context(), "OTHER"); err != nil || got.Principal.AccountID != "000000000012" || !got.Principal.Root {
-		t.Errorf("new key: %+v, %v", got, err)
+		t.Errorf("Secret of the new key = %+v, %v, want the root of the same account", got, err)
 	}
 	s.Close()
 	// The same key with another secret.
@@ -171,7 +171,7 @@ func TestRootOptions(t *testing.T) {
 		t.Errorf("another account: %v", err)
 	}
 	if _, err = with(iam.RootOptions{AccessKeyID: "BOBSKEY", Secret: iam.NewSecret("another-secret")}); errs.ReasonOf(err) != iam.EntityAlreadyExists {
-		t.Errorf("a user's key: %v", err)
+		t.Errorf("using a user's key as the root's key: %v, want EntityAlreadyExists", err)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !owner.Owner || owner.Account.ID == root.Principal.AccountID || owner.Account.DisplayName != "M. Tester" || key.ID != "0555b35654ad1656d804" {
-		t.Errorf("owner %+v %+v", owner, key)
+		t.Errorf("created the owner %+v with the key %+v, want a new account with the given name and key", owner, key)
 	}
 	cred, err := s.Secret(ctx, key.ID)
 	if err != nil || !cred.Principal.Root || cred.Principal.CanonicalID != owner.Account.CanonicalID || cred.Principal.DisplayName != "M. Tester" {
@@ -229,7 +229,7 @@ func TestUsers(t *testing.T) {
 
 	all, err := s.ListUsers(ctx, "")
 	if err != nil || len(all) != 3 {
-		t.Errorf("%d users, %v", len(all), err)
+		t.Errorf("listed %d users (error %v), want 3", len(all), err)
 	}
 	if in, err := s.ListUsers(ctx, owner.Account.ID); err != nil || len(in) != 2 || in[0].Name != "tenant" || in[1].Name != "worker" {
 		t.Errorf("ListUsers = %+v, %v, want tenant and worker", in, err)
@@ -260,7 +260,7 @@ func TestUsers(t *testing.T) {
 		t.Errorf("name of a deleted owner: %v", err)
 	}
 	if err := deleteUser(ctx, s, "root"); errs.ReasonOf(err) != iam.DeleteConflict {
-		t.Errorf("root deleted: %v", err)
+		t.Errorf("deleting the root: %v, want DeleteConflict", err)
 	}
 }
 
@@ -276,13 +276,13 @@ func TestAccessKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.CreateAccessKey(ctx, "", "alice", "", iam.Secret{}); errs.ReasonOf(err) != iam.LimitExceeded {
-		t.Errorf("third key: %v", err)
+		t.Errorf("creating a third key: %v, want LimitExceeded", err)
 	}
 	if err := s.DeleteAccessKey(ctx, first.ID); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.Secret(ctx, first.ID); errs.ReasonOf(err) != iam.InvalidAccessKeyID {
-		t.Errorf("deleted key: %v", err)
+		t.Errorf("Secret of a deleted key: %v, want InvalidAccessKeyID", err)
 	}
 	if c, err := s.Secret(ctx, second.ID); err != nil || c.Secret != second.Secret {
 		t.Errorf("Secret of the second key = %+v, %v, want the secret that it was created with", c, err)
@@ -292,7 +292,7 @@ func TestAccessKeys(t *testing.T) {
 	}
 	root, _ := s.Root()
 	if err := s.DeleteAccessKey(ctx, root); errs.ReasonOf(err) != iam.DeleteConflict {
-		t.Errorf("root's key: %v", err)
+		t.Errorf("deleting the root's key: %v, want DeleteConflict", err)
 	}
 }
 
@@ -309,7 +309,7 @@ func TestChangesAreFollowed(t *testing.T) {
 	testutil.Eventually(t, "the change takes effect", func() bool { got, err := b.Secret(ctx, key.ID); return err == nil && got.Secret == key.Secret })
 	// b plans from its cached state and detects a's changes only when it commits.
 	if _, _, err := b.CreateUser(ctx, "alice", iam.CreateUserOptions{}); errs.ReasonOf(err) != iam.EntityAlreadyExists {
-		t.Errorf("same name: %v", err)
+		t.Errorf("creating the same user through the other service: %v, want EntityAlreadyExists", err)
 	}
 	if err := deleteUser(ctx, b, "alice"); err != nil {
 		t.Fatal(err)
@@ -344,7 +344,7 @@ func TestConcurrentCreation(t *testing.T) {
 	wg.Wait()
 	all, err := services[0].ListUsers(ctx, "")
 	if err != nil || len(all) != 6 || len(won) != 5 {
-		t.Errorf("%d users, %v", len(all), err)
+		t.Errorf("listed %d users (error %v) after %d successful creations, want 6 and 5", len(all), err, len(won))
 	}
 	for name, n := range won {
 		if n != 1 {
@@ -378,7 +378,7 @@ func TestSecretsAreEncryptedAtRest(t *testing.T) {
 		}
 	}
 	if err := errors.Join(it.Close(), view.Close()); err != nil || rows == 0 {
-		t.Errorf("%d rows, %v", rows, err)
+		t.Errorf("scanned %d rows (error %v), want at least one", rows, err)
 	}
 	for _, text := range []string{fmt.Sprint(key), fmt.Sprintf("%+v %#v %v", key, key, root), c.log.String()} {
 		if strings.Contains(text, "plain-text-secret") || strings.Contains(text, root.Secret.Reveal()) {
@@ -409,7 +409,7 @@ func TestSealer(t *testing.T) {
 		t.Error("sealed twice alike")
 	}
 	if _, err := s.Open("there", sealed); !errors.Is(err, iam.ErrSealed) {
-		t.Errorf("moved: %v", err)
+		t.Errorf("Open with another context: %v, want ErrSealed", err)
 	}
 	for i := range sealed {
 		bad := bytes.Clone(sealed)
@@ -443,7 +443,7 @@ func TestCredentialsFile(t *testing.T) {
 		}
 	}
 	if left, _ := filepath.Glob(filepath.Join(filepath.Dir(path), "*")); len(left) != 1 {
-		t.Errorf("left behind: %v", left)
+		t.Errorf("the directory contains %v, want only the credentials file", left)
 	}
 	if err := s.WriteCredentialsFile(filepath.Join(path, "x")); err == nil {
 		t.Error("no error for an impossible place")

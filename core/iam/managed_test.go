@@ -87,7 +87,7 @@ func TestManagedPoliciesSurviveRestart(t *testing.T) {
 		t.Error(err)
 	}
 	if v, err := s.CreatePolicyVersion(ctx, account, p.ARN, document("Deny", "*"), true); err != nil || v.ID != "v6" || rights(s) != "" {
-		t.Errorf("%+v, %v, may %s", v, err, rights(s))
+		t.Errorf("CreatePolicyVersion = %+v, %v, leaving the permissions %q, want v6 and no permissions", v, err, rights(s))
 	}
 	if err := s.DetachPolicy(ctx, sam, p.ARN); err != nil || rights(s) != "ec2:DescribeVpcs" {
 		t.Errorf("detached: may %s, %v", rights(s), err)
@@ -173,7 +173,7 @@ func TestAWSManagedPolicies(t *testing.T) {
 			t.Error(err)
 		}
 		if err := s.Delete(ctx, iam.Holder{Kind: iam.KindPolicy, Account: account, Name: p.ARN}); errs.ReasonOf(err) != iam.NoSuchEntity {
-			t.Errorf("deleting %s: %v", p.Name, err)
+			t.Errorf("deleting %s: %v, want NoSuchEntity", p.Name, err)
 		}
 	}
 }

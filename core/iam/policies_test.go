@@ -161,18 +161,18 @@ func TestAccessKeysCanBeDeactivatedAndActivated(t *testing.T) {
 		t.Errorf("key that is on again: %v", err)
 	}
 	if err := s.SetAccessKey(ctx, "AKIANONE", false); errs.ReasonOf(err) != iam.NoSuchEntity {
-		t.Errorf("no key: %v", err)
+		t.Errorf("SetAccessKey of an unknown key: %v, want NoSuchEntity", err)
 	}
 	root, _ := s.Root()
 	if err := s.SetAccessKey(ctx, root, false); errs.ReasonOf(err) != iam.DeleteConflict {
-		t.Errorf("root's key: %v", err)
+		t.Errorf("deactivating the root's key: %v, want DeleteConflict", err)
 	}
 	given, err := s.CreateAccessKey(ctx, "", "alice", "AKIAGIVEN", iam.NewSecret("given-secret"))
 	if err != nil || given.ID != "AKIAGIVEN" {
 		t.Errorf("CreateAccessKey with a given ID = %+v, %v, want the ID AKIAGIVEN", given, err)
 	}
 	if _, err := s.CreateAccessKey(ctx, "", "alice", "AKIAHALF", iam.Secret{}); errs.ReasonOf(err) != iam.ValidationError {
-		t.Errorf("half a key: %v", err)
+		t.Errorf("CreateAccessKey with an ID but no secret: %v, want ValidationError", err)
 	}
 }
 
@@ -201,7 +201,7 @@ func TestTagsSurviveRestart(t *testing.T) {
 		t.Errorf("principal = %+v, %v, want the tags %v", cred.Principal, err, want)
 	}
 	if err := s.Delete(t.Context(), iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"}); errs.ReasonOf(err) != iam.DeleteConflict {
-		t.Errorf("with a key: %v", err)
+		t.Errorf("deleting a user that has a key: %v, want DeleteConflict", err)
 	}
 	if err := errors.Join(s.DeleteAccessKey(t.Context(), key.ID), s.Delete(t.Context(), iam.Holder{Kind: iam.KindUser, Account: account, Name: "dev"})); err != nil {
 		t.Error(err)

@@ -41,14 +41,14 @@ func TestTokenIdentifiesARepeatedRequest(t *testing.T) {
 	now := time.Now()
 	tok := idempotency.Token{Account: account, Action: "RunInstances", Token: "a\x00b", Hash: [32]byte{1}, Time: now}
 	if _, seen, err := lookup(t, s, tok); seen || err != nil {
-		t.Fatalf("before: %v %v", seen, err)
+		t.Fatalf("lookup of an unused token: seen = %v, error %v, want not seen", seen, err)
 	}
 	if err := record(t, s, tok, "i-1", "i-2"); err != nil {
 		t.Fatal(err)
 	}
 	made, seen, err := lookup(t, s, tok)
 	if !seen || err != nil || len(made) != 2 || made[0] != "i-1" || made[1] != "i-2" {
-		t.Fatalf("after: %v %v %v", made, seen, err)
+		t.Fatalf("lookup of a recorded token = %v, %v, %v, want i-1 and i-2", made, seen, err)
 	}
 	if err := record(t, s, tok, "i-3"); !errors.Is(err, kv.ErrConditionFailed) {
 		t.Errorf("a second record: %v", err)
@@ -75,7 +75,7 @@ func TestTokenIdentifiesARepeatedRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := idempotency.Sweep(t.Context(), s, now.Add(-time.Minute)); n != 1 || err != nil {
-		t.Errorf("sweep: %d %v", n, err)
+		t.Errorf("Sweep = %d, %v, want 1 record removed", n, err)
 	}
 	if _, seen, _ := lookup(t, s, old); seen {
 		t.Error("the old record is still there")

@@ -30,7 +30,7 @@ func TestBuiltinCatalogue(t *testing.T) {
 		t.Error("t3.huge exists")
 	}
 	if n := len(c.All()); n < 60 {
-		t.Errorf("%d types", n)
+		t.Errorf("the catalogue has %d types, want at least 60", n)
 	}
 }
 

@@ -81,10 +81,10 @@ func TestCreate(t *testing.T) {
 		t.Errorf("List = %v, %v, want 4 key pairs, the first with one tag", all, err)
 	}
 	if _, _, err := svc.Create(t.Context(), account, "rsa key", keypair.RSA, keypair.PEM, nil); errs.ReasonOf(err) != keypair.Duplicate {
-		t.Errorf("again: %v", err)
+		t.Errorf("creating a pair with an existing name: %v, want Duplicate", err)
 	}
 	if _, removed, err := svc.Delete(t.Context(), account, "rsa key", ""); !removed || err != nil {
-		t.Errorf("delete: %v %v", removed, err)
+		t.Errorf("Delete = %v, %v, want the pair removed", removed, err)
 	}
 	if _, removed, err := svc.Delete(t.Context(), account, "rsa key", ""); removed || err != nil {
 		t.Errorf("delete again: %v %v", removed, err)
@@ -93,7 +93,7 @@ func TestCreate(t *testing.T) {
 		t.Errorf("delete by id: %v %v", removed, err)
 	}
 	if all, err := svc.List(t.Context(), account); err != nil || len(all) != 2 {
-		t.Errorf("left: %v %v", all, err)
+		t.Errorf("List after the deletions = %v, %v, want 2 pairs", all, err)
 	}
 }
 
@@ -142,7 +142,7 @@ func TestImport(t *testing.T) {
 	}
 	for _, name := range []string{"", strings.Repeat("x", 256), "é", "a\nb"} {
 		if _, err := svc.Import(t.Context(), account, name, read("rsa.openssh"), nil); errs.ReasonOf(err) != keypair.BadValue {
-			t.Errorf("name %q: %v", name, err)
+			t.Errorf("Import with the name %q: %v, want BadValue", name, err)
 		}
 	}
 }
@@ -175,7 +175,7 @@ func TestImportAcceptsAllRSAKeyLengths(t *testing.T) {
 		}
 		_, err = svc.Import(t.Context(), account, fmt.Sprint("rsa", bits), ssh.MarshalAuthorizedKey(public), nil)
 		if taken != (err == nil) {
-			t.Errorf("%d bits: %v", bits, err)
+			t.Errorf("importing a key of %d bits: %v, want accepted = %v", bits, err, taken)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func TestNamesOfKeys(t *testing.T) {
 	k, err := s.CreateKey(ctx, kms.NewKey{Account: account, Alias: "mine", Description: "for tests"})
 	testutil.Must(t, err)
 	if k.ARN != "arn:aws:kms:us-east-1:"+account+":key/"+k.ID || len(k.ID) != 36 || !k.Enabled || k.Managed {
-		t.Errorf("key = %+v", k)
+		t.Errorf("key = %+v, want an enabled customer key with a UUID and the matching ARN", k)
 	}
 	for _, name := range []string{k.ID, k.ARN, "alias/mine", "arn:aws:kms:us-east-1:" + account + ":alias/mine"} {
 		if got, err := s.Resolve(ctx, account, name); err != nil || got.ID != k.ID {
@@ -115,7 +115,7 @@ func TestKeysAreCreatedOnDemand(t *testing.T) {
 	}
 	keys, err := s.ListKeys(ctx, "")
 	if err != nil || len(keys) != 2 {
-		t.Errorf("keys = %+v, %v", keys, err)
+		t.Errorf("keys = %+v, %v, want 2 keys", keys, err)
 	}
 	if _, err := s.SetEnabled(ctx, "", kms.ManagedKey, false); err == nil {
 		t.Error("the store's own key can be disabled")
@@ -186,7 +186,7 @@ func TestDataKeysAreNotPrinted(t *testing.T) {
 	k := kms.NewDataKey()
 	for _, format := range []string{"%v", "%s", "%#v", "%+v"} {
 		if got := fmt.Sprintf(format, k); got != "***" {
-			t.Errorf("%s prints %s", format, got)
+			t.Errorf("the format %s prints %s, want asterisks", format, got)
 		}
 	}
 }

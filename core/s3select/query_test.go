@@ -194,10 +194,10 @@ func TestCompression(t *testing.T) {
 	z.Close()
 	in := Input{CSV: &CSVInput{Header: "USE"}, Compression: "GZIP"}
 	if got, err := run("select count(*) as n from S3Object", in, b.String()); got != "{\"n\":3}\n" || err != nil {
-		t.Errorf("gzip: %s, %v", got, err)
+		t.Errorf("counting the records of a gzip object = %s, %v, want 3", got, err)
 	}
 	if _, err := run("select count(*) as n from S3Object", in, b.String()[:b.Len()-20]); err == nil || err.(*Error).Code != codeTruncated {
-		t.Errorf("cut off: %v", err)
+		t.Errorf("querying a truncated gzip object: %v, want the code for truncated input", err)
 	}
 	bz, _ := base64.StdEncoding.DecodeString("QlpoOTFBWSZTWcEGo8kAAADZgAAQQAAAEAAQIAAhAIKQLuSKcKEhgg1Hkg==")
 	if len(bz) > 0 {

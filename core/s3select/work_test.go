@@ -31,7 +31,7 @@ func TestLike(t *testing.T) {
 		{"%_b_%b", "aabb", false}, {"%_b_%b", "aabbb", true}, {"a%b%c", "abbbc", true}, {"a%b%c", "acccc", false}, {"a_%", "a", false}, {"%_a", "a", false},
 	} {
 		if got, _ := tryLike(t, tc.pattern, tc.s); got != tc.want {
-			t.Errorf("%q like %q = %t", tc.s, tc.pattern, got)
+			t.Errorf("%q LIKE %q = %t, want %t", tc.s, tc.pattern, got, tc.want)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestQueriesHaveABudget(t *testing.T) {
 	}
 	many := strings.Repeat("aab,1\n", 100_000)
 	if n, err := runAll(t, "select 1 from S3Object where _1 like '%a_b%'", csv, strings.NewReader(many), nil, record); n != 100_000 || err != io.EOF {
-		t.Errorf("%d records, %v", n, err)
+		t.Errorf("the query returned %d records and %v, want 100000 and io.EOF", n, err)
 	}
 	n, err := runAll(t, "select 1 from S3Object where _1 like '%a_b%'", csv, strings.NewReader(many), nil, func(c *costs) { c.free, c.perByte = 1000, 0 })
 	wantCode(t, "a long query", err, codeCost)
@@ -166,7 +166,7 @@ func TestNextReturnsWithoutARecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	if b, err := r.Next(nil); len(b) != 0 || err != nil {
-		t.Errorf("Next = %q, %v", b, err)
+		t.Errorf("Next = %q, %v, want no output and no error", b, err)
 	}
 }
 

@@ -115,10 +115,10 @@ func TestS3DocumentationV4(t *testing.T) {
 				t.Fatalf("%v\n%s", err, detail(err, "CanonicalRequest"))
 			}
 			if ok.AccessKeyID != exampleKey || ok.Region != "us-east-1" || ok.Scope() != scope || ok.Version != 4 {
-				t.Errorf("verified %+v", ok)
+				t.Errorf("verified %+v, want Version 4 with the example's key and scope", ok)
 			}
 			if _, err := verify(v, &tc.req, exampleSecret+"x"); reason(err) != sigv4.SignatureDoesNotMatch {
-				t.Errorf("wrong secret: %v", err)
+				t.Errorf("verifying with a wrong secret: %v, want SignatureDoesNotMatch", err)
 			}
 		})
 	}
@@ -177,14 +177,14 @@ func TestS3DocumentationV2(t *testing.T) {
 				t.Fatalf("%v\n%s", err, detail(err, "StringToSign"))
 			}
 			if ok.Version != 2 || ok.AccessKeyID != exampleKey {
-				t.Errorf("verified %+v", ok)
+				t.Errorf("verified %+v, want Version 2 with the example's key", ok)
 			}
 			if _, err := verify(v, &tc.req, exampleSecret+"x"); reason(err) != sigv4.SignatureDoesNotMatch {
-				t.Errorf("wrong secret: %v", err)
+				t.Errorf("verifying with a wrong secret: %v, want SignatureDoesNotMatch", err)
 			}
 			strict := mustVerifier(t, sigv4.Config{DisableV2: true})
 			if _, err := strict.Parse(&tc.req); reason(err) != sigv4.InvalidRequest {
-				t.Errorf("V2 disabled: %v", err)
+				t.Errorf("Parse with V2 disabled: %v, want InvalidRequest", err)
 			}
 		})
 	}
@@ -247,7 +247,7 @@ func TestV4Suite(t *testing.T) {
 				t.Fatalf("%v\n%s", err, detail(err, "CanonicalRequest"))
 			}
 			if ok.Service != "service" || ok.PayloadHash != r.BodySHA256 {
-				t.Errorf("verified %+v", ok)
+				t.Errorf("verified %+v, want the suite's service and the hash of the body", ok)
 			}
 		})
 	}

@@ -71,7 +71,7 @@ func TestBotocore(t *testing.T) {
 				t.Fatalf("%v\n%s\n%s", err, detail(err, "CanonicalRequest"), detail(err, "StringToSign"))
 			}
 			if ok.Scheme != schemes[c.Kind] {
-				t.Errorf("scheme %v", ok.Scheme)
+				t.Errorf("the scheme is %v, want %v", ok.Scheme, schemes[c.Kind])
 			}
 			token := strings.Contains(c.Name, "token") || c.Fields != nil
 			if token && a.SecurityToken != "tok/en+with==odd&chars" || token != (ok.AccessKeyID == "ASIAEXAMPLE") {

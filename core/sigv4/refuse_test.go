@@ -230,7 +230,7 @@ func TestUnsignedRequestsAreAnonymous(t *testing.T) {
 		}
 	}
 	if a, err := v.ParsePost(func(string) string { return "" }, time.Now()); err != nil || a.Signed() {
-		t.Errorf("post: %+v, %v", a, err)
+		t.Errorf("ParsePost of an empty form = %+v, %v, want an unsigned request", a, err)
 	}
 }
 
@@ -296,7 +296,7 @@ func TestHMAC(t *testing.T) {
 		m := hmac.New(sha256.New, key[:])
 		m.Write(msg)
 		if got := sigv4.HMAC(&key, msg); !bytes.Equal(got[:], m.Sum(nil)) {
-			t.Errorf("of %d bytes", n)
+			t.Errorf("the HMAC of %d bytes differs from that of crypto/hmac", n)
 		}
 	}
 }
@@ -314,7 +314,7 @@ func TestKeyCache(t *testing.T) {
 					t.Errorf("verifying with the secret %s: %v, want success", secret, err)
 				}
 				if _, err := verify(v, &r, "other"+secret); reason(err) != sigv4.SignatureDoesNotMatch {
-					t.Errorf("other %s: %v", secret, err)
+					t.Errorf("verifying with another secret than %s: %v, want SignatureDoesNotMatch", secret, err)
 				}
 			}
 		})
@@ -325,7 +325,7 @@ func TestKeyCache(t *testing.T) {
 func TestConfig(t *testing.T) {
 	for name, c := range map[string]sigv4.Config{"strict without region": {StrictRegion: true}, "protocol": {Protocol: 9}, "cache": {CacheSize: -1}} {
 		if _, err := sigv4.New(c); err == nil {
-			t.Errorf("%s: accepted", name)
+			t.Errorf("%s: New accepted the configuration, want an error", name)
 		}
 	}
 }

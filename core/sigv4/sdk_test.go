@@ -108,7 +108,7 @@ func TestGoSDK(t *testing.T) {
 			t.Fatalf("#%d %s %q %v\n%v\n%s", i, r.Method, r.RawPath, r.Query, err, detail(err, "CanonicalRequest"))
 		}
 		if ok.AccessKeyID != creds.AccessKeyID || ok.Region != region || ok.Presigned != presign {
-			t.Fatalf("#%d %+v", i, ok)
+			t.Fatalf("request %d verified as %+v, want the key, region and scheme that it was signed with", i, ok)
 		}
 		for what, change := range map[string]func(r *sigv4.Request){
 			"method": func(r *sigv4.Request) { r.Method = "PATCH" },

@@ -127,7 +127,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 		}
 	}
 	if got := all(t, svc); got != before {
-		t.Errorf("changed to %s", got)
+		t.Errorf("refused calls changed the tags to %s, want %s", got, before)
 	}
 	if err := svc.Create(t.Context(), "999999999999", []string{"t-1"}, []tags.Tag{{Key: "a"}}); errs.ReasonOf(err) != "InvalidThing.NotFound" {
 		t.Errorf("another account: %v", err)

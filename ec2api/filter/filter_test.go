@@ -87,7 +87,7 @@ func TestSelect(t *testing.T) {
 	}
 	for _, bad := range []string{"colour=red", "tag:=x", "=x"} {
 		if _, err := set.Select(things, filters(bad)); err == nil {
-			t.Errorf("%s was taken", bad)
+			t.Errorf("Select accepted the filter %s, want an error", bad)
 		}
 	}
 }
@@ -101,7 +101,7 @@ func TestCheckNames(t *testing.T) {
 	}
 	for _, bad := range []string{"ID=x", "tag=x", "tag:=x", "=x", "state=x"} {
 		if err := filter.CheckNames(filters(bad), names); err == nil {
-			t.Errorf("%s was taken", bad)
+			t.Errorf("CheckNames accepted the filter %s, want an error", bad)
 		}
 	}
 	if err := filter.CheckNames(filters("tag:a=x"), []string{"id"}); err == nil {

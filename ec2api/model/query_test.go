@@ -58,7 +58,7 @@ func TestDecodeRunInstances(t *testing.T) {
 func TestDecodeForms(t *testing.T) {
 	key, err := decode[model.ImportKeyPairRequest]("", "KeyName=k&PublicKeyMaterial=c3NoLXJzYSBB%0D%0AQUFB")
 	if err != nil || string(key.PublicKeyMaterial) != "ssh-rsa AAAA" {
-		t.Errorf("blob: %q %v", key.PublicKeyMaterial, err)
+		t.Errorf("decoded the blob %q (error %v), want ssh-rsa AAAA", key.PublicKeyMaterial, err)
 	}
 	for _, at := range []string{"2026-01-02T03:04:05Z", "2026-01-02T03:04:05.000Z", "2026-01-02T04:04:05%2B01:00", "2026-01-02T03:04:05"} {
 		f, err := query.EC2.Parse("", "At="+at)
@@ -67,7 +67,7 @@ func TestDecodeForms(t *testing.T) {
 		}
 		d := query.NewDecoder(f)
 		if v := d.Time(d.Root(), "At"); v == nil || v.Format("2006-01-02 15:04:05") != "2026-01-02 03:04:05" || d.Err() != nil {
-			t.Errorf("time %s: %v %v", at, v, d.Err())
+			t.Errorf("decoding the time %s = %v, %v, want 2026-01-02 03:04:05", at, v, d.Err())
 		}
 	}
 }
@@ -157,7 +157,7 @@ func TestInvalidParametersAreRefused(t *testing.T) {
 		}
 	}
 	if _, err := decode[model.ImportKeyPairRequest]("", "KeyName=k&PublicKeyMaterial=*"); code(err) != "InvalidParameterValue" {
-		t.Errorf("base64: %v", err)
+		t.Errorf("decoding invalid base64: %v, want InvalidParameterValue", err)
 	}
 }
 

@@ -8,8 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/awshttp/query"
 )
 
-// UntypedAction describes an action that only reads and is not implemented: the parameters of its request, which are checked
-// like those of other actions, and the lists in its response.
+// UntypedAction describes a read-only action that is not implemented and has no Go types. It holds the parameters of
+// the request, which are checked like those of other actions, and the names of the lists in the response.
 type UntypedAction struct {
 	Lists  []string // names of the elements
 	fields []field

@@ -104,7 +104,7 @@ func TestProfilesAreServedOnlyWhenEnabled(t *testing.T) {
 	c.Pprof = true
 	_, base := serve(t, c, adminapi.Services{})
 	if status, _ := get(t, base+"/debug/pprof/"); status != http.StatusOK {
-		t.Errorf("status %d", status)
+		t.Errorf("GET /debug/pprof/ responded %d, want 200", status)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestClientSaysWhyItCannotConnect(t *testing.T) {
 	why := errors.New("no server runs")
 	c := adminapi.NewClient(func(context.Context) (net.Conn, error) { return nil, why })
 	if _, err := c.Ring(context.Background()); !errors.Is(err, why) || err.Error() != why.Error() {
-		t.Errorf("err = %v", err)
+		t.Errorf("Ring returned %v, want the error of the dialer", err)
 	}
 }
 

@@ -61,7 +61,7 @@ func (p *program) setAccountMirror() *cobra.Command {
 	var off bool
 	c := &cobra.Command{
 		Use:   "mirror ID",
-		Short: "Mirror the volumes that an account makes from now on to a second host",
+		Short: "Mirror the volumes that an account creates from now on to a second host",
 		Args:  args(1, "ID"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.show(c, func(ctx context.Context, cl *adminapi.Client) (any, error) {

@@ -12,7 +12,7 @@ import (
 func (p *program) adminQuota() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "quota",
-		Short: "Bound what buckets and accounts hold",
+		Short: "Manage the storage quotas of buckets and accounts",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}

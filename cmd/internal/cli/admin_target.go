@@ -11,7 +11,7 @@ import (
 func (p *program) adminTarget() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "target",
-		Short: "Systems that are told of changes, or hold replicas",
+		Short: "Manage the targets of notifications and replication",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -19,8 +19,8 @@ func (p *program) adminTarget() *cobra.Command {
 	var all bool
 	put := &cobra.Command{
 		Use:   "put NAME",
-		Short: "Name a target, or change what a name stands for",
-		Long: "Name a target, or change what a name stands for.\n\n" +
+		Short: "Add a target, or replace the target of that name",
+		Long: "Add a target, or replace the target of that name.\n\n" +
 			"Notification configurations refer to it by an ARN that ends with its name: arn:aureole:KIND:::NAME or, " +
 			"for tools\n" +
 			"that know only Amazon's, arn:aws:sqs:REGION:ACCOUNT:NAME. " +
@@ -63,7 +63,7 @@ func (p *program) adminTarget() *cobra.Command {
 	}
 	del := &cobra.Command{
 		Use:   "delete NAME",
-		Short: "Forget a target; what waits for it is retried until it is named again or too old",
+		Short: "Delete a target; pending deliveries are retried until it is added again or they expire",
 		Args:  args(1, "NAME"),
 		RunE: func(c *cobra.Command, a []string) error {
 			return p.remote(c, func(ctx context.Context, cl *adminapi.Client) error {

@@ -314,7 +314,7 @@ func (p *program) backupVerify() *cobra.Command {
 	var f placeFlags
 	c := &cobra.Command{
 		Use:   "verify DIRECTORY|s3://BUCKET/PREFIX [ID]",
-		Short: "Read every file of all backups, or of one, and name what is damaged",
+		Short: "Read every file of all backups, or of one, and report damage",
 		Args:  atMost(2, "DIRECTORY|s3://BUCKET/PREFIX [ID]"),
 	}
 	f.define(c, "0")
@@ -371,7 +371,7 @@ func (p *program) backupPrune() *cobra.Command {
 	var keep int
 	c := &cobra.Command{
 		Use:   "prune DIRECTORY|s3://BUCKET/PREFIX [ID]",
-		Short: "Remove old backups, or one, and what no other needs",
+		Short: "Remove old backups, or one backup, and the files that no other backup needs",
 		Args:  atMost(2, "DIRECTORY|s3://BUCKET/PREFIX [ID]"),
 	}
 	f.define(c, "")

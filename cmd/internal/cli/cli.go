@@ -164,9 +164,9 @@ func hintFor(err error) string {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return "Another program listens there; choose another address by --listen or --admin-listen."
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return "This machine does not have that address; choose one of its own, or 0.0.0.0:PORT for all of them."
+		return "This host does not have that address; choose one of its own, or 0.0.0.0:PORT for all of them."
 	case errors.As(err, &name):
-		return "Choose an address of this machine, such as 127.0.0.1:9000, or 0.0.0.0:9000 for all of them."
+		return "Choose an address of this host, such as 127.0.0.1:9000, or 0.0.0.0:9000 for all of them."
 	case errors.As(err, &network) && network.Net == "tcp" && errors.Is(err, fs.ErrPermission):
 		return "Ports below 1024 are for root and CAP_NET_BIND_SERVICE; choose another address by --listen."
 	case errors.Is(err, fs.ErrPermission):

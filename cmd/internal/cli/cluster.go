@@ -19,7 +19,7 @@ import (
 func (p *program) cluster() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "cluster",
-		Short: "Make several servers one cluster, and change its nodes",
+		Short: "Combine servers into a cluster, and change its nodes",
 		Args:  args(0, ""),
 		RunE:  func(c *cobra.Command, _ []string) error { return c.Help() },
 	}
@@ -45,7 +45,7 @@ func (p *program) cluster() *cobra.Command {
 	}
 	joining := cluster.Change{Verb: "join", Node: "of a node", Plan: true}
 	join := &cobra.Command{
-		Use: "join", Short: "Show what one more node would get", Args: args(0, ""),
+		Use: "join", Short: "Show what would move to an additional node", Args: args(0, ""),
 		RunE: func(c *cobra.Command, _ []string) error { return p.changeNode(c, joining) },
 	}
 	join.Flags().StringVar(&joining.Zone, "zone", "", "its --node-zone")
@@ -201,8 +201,8 @@ func (p *program) changeNode(c *cobra.Command, change cluster.Change) error {
 func (p *program) clusterRecover() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "recover",
-		Short: "Make a stopped node a single server, after all others are lost for good",
-		Long: `Make a stopped node a single server, after the majority of its cluster is lost for good.
+		Short: "Turn a stopped node into a single server, after all others are lost for good",
+		Long: `Turn a stopped node into a single server, after the majority of its cluster is lost for good.
 
 It keeps what this node has. Of a cluster of two that is everything. Of a larger one, the last writes and the bodies
 that had no replica here are lost. The other nodes can never come back; new ones can join.`,

@@ -63,7 +63,7 @@ func TestReadCredentials(t *testing.T) {
 		}
 		got, err := readCredentials(name)
 		if (err == nil) != tc.ok || tc.ok && got != tc.want {
-			t.Errorf("%q = %+v, %v", tc.text, got, err)
+			t.Errorf("reading the credentials %q = %+v, %v, want %+v and success = %v", tc.text, got, err, tc.want, tc.ok)
 		}
 	}
 }

@@ -37,8 +37,8 @@ func (p *program) imageImport() *cobra.Command {
 	var kernel, initrd string
 	c := &cobra.Command{
 		Use:   "import FILE|URL|s3://BUCKET/KEY",
-		Short: "Make a machine image of a disk image (qcow2, raw, vmdk, vhd) and print its id",
-		Long: `Make a machine image of a disk image and print its id. The image belongs to the root account; --public lets others launch it.
+		Short: "Create a machine image from a disk image (qcow2, raw, vmdk, vhd) and print its id",
+		Long: `Create a machine image from a disk image and print its id. The image belongs to the root account; --public lets others launch it.
 Cloud images of the distributions work as they are: take the generic or ec2 flavour, in qcow2 or raw.`,
 		Args: args(1, "FILE|URL|s3://BUCKET/KEY"),
 		RunE: func(c *cobra.Command, a []string) error {

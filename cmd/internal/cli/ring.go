@@ -43,7 +43,7 @@ replicas are made again elsewhere. "ring plan" shows what a change would move be
 	c.RunE = show.RunE
 	c.AddCommand(show, p.ringAdd(f),
 		p.ringChange(f, "drain", "Move everything off a device", "is being drained"),
-		p.ringChange(f, "fail", "Write a device off; its replicas are made again elsewhere", "is marked failed"),
+		p.ringChange(f, "fail", "Mark a device as failed; its replicas are recreated on other devices", "is marked failed"),
 		p.ringChange(f, "activate", "Take a drained or failed device back", "is active"),
 		p.ringChange(f, "remove", "Remove a device that is drained or failed", "is removed"),
 		p.ringWeight(f), p.ringPlan(f))

@@ -35,7 +35,7 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	s.onClose("admin listener", s.adminListener.Close)
 	s.info.Admin = "http://" + reachable(s.adminListener.Addr())
 	if a, ok := s.adminListener.Addr().(*net.TCPAddr); ok && !a.IP.IsLoopback() {
-		s.log.Warn("metrics can be read beyond this machine without a key: "+
+		s.log.Warn("metrics can be read from other hosts without a key: "+
 			"keep the admin listener on a private network", "address", a)
 	}
 	return nil

@@ -392,7 +392,7 @@ func TestFailedOpenLeavesNothingOpen(t *testing.T) {
 		s, err := server.Open(context.Background(), c, quiet)
 		if err == nil {
 			s.Run(canceled(), nil)
-			t.Errorf("%s: opened", name)
+			t.Errorf("%s: Open succeeded, want an error", name)
 		}
 	}
 	// Each failed start has released the directory, the ports and the devices.

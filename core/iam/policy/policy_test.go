@@ -75,7 +75,7 @@ func TestVariablesNeedTheNewVersion(t *testing.T) {
 		}
 		r.Resource = "arn:aws:s3:::b/${aws:username}"
 		if got := doc.Evaluate(&r); got != policy.Allowed {
-			t.Errorf("%s literal: %v", version, got)
+			t.Errorf("Evaluate of the literal text with version %q = %v, want Allowed", version, got)
 		}
 	}
 }
@@ -205,7 +205,7 @@ func TestParseRefuses(t *testing.T) {
 	for _, row := range rows {
 		t.Run(row.name, func(t *testing.T) {
 			if doc, err := policy.Parse([]byte(row.text), row.kind); !errors.Is(err, policy.ErrMalformed) {
-				t.Errorf("got %+v, %v", doc, err)
+				t.Errorf("Parse = %+v, %v, want ErrMalformed", doc, err)
 			}
 		})
 	}
@@ -218,11 +218,11 @@ func TestParseAccepts(t *testing.T) {
 	r := policy.Request{Action: "s3:ListBucket", Resource: "arn:aws:s3:::b",
 		Context: map[string][]string{"aws:securetransport": {"false"}, "s3:max-keys": {"15"}}}
 	if got := doc.Evaluate(&r); got != policy.ExplicitDeny {
-		t.Errorf("got %v", got)
+		t.Errorf("Evaluate = %v, want ExplicitDeny", got)
 	}
 	r.Context["s3:max-keys"] = []string{"25"}
 	if got := doc.Evaluate(&r); got != policy.ImplicitDeny {
-		t.Errorf("got %v", got)
+		t.Errorf("Evaluate = %v, want ImplicitDeny", got)
 	}
 }
 
@@ -236,7 +236,7 @@ func FuzzParse(f *testing.F) {
 			doc, err := policy.Parse(data, kind)
 			if err != nil {
 				if !errors.Is(err, policy.ErrMalformed) {
-					t.Fatalf("class of %v", err)
+					t.Fatalf("Parse failed with %v, want ErrMalformed", err)
 				}
 				continue
 			}
