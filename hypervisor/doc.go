@@ -22,5 +22,5 @@
 // export, and a network interface is the name of a tap device, whatever made them.
 //
 // Package libvirt implements the interface with libvirt and QEMU, and package memory with VMs that run no guests.
-// Package hypertest contains the tests that every driver must pass. Package image checks and makes disk files.
+// Package hypertest contains the tests that every driver must pass. Package image checks and creates disk files.
 package hypervisor

@@ -66,15 +66,15 @@ type Driver interface {
 	// Save pauses a VM, syncs its disks, and writes its memory and the state of its devices to w. The VM stays
 	// paused, also after an error.
 	Save(ctx context.Context, name string, w io.Writer) error
-	// Restore defines a VM that is off and starts it, paused, from what Save wrote. Its first disk takes the place of
-	// the saved first disk; the others must have the saved serials. All must hold what they held then. Interfaces that were
-	// not saved are attached. It returns ErrInvalid if the state is damaged or does not fit. After an error, or if the call
-	// was interrupted, the caller must destroy the VM.
+	// Restore defines a VM that is off and starts it, paused, from the state that Save wrote. The VM's first disk
+	// replaces the saved first disk; the other disks must have the saved serials. All disks must have the same content
+	// as when the state was saved. Interfaces that were not saved are attached. Restore returns ErrInvalid if the state
+	// is damaged or does not match s. After an error, or if the call was interrupted, the caller must destroy the VM.
 	Restore(ctx context.Context, s *Spec, r io.Reader) error
-	// Migrate is like Save, but the guest runs until nearly all is written, and is slowed down if it changes its memory faster.
-	// Where the emulator would lose some of those changes, the guest is paused first.
-	// After an error the VM may run or be paused. Until it is resumed, it must not be asked to change its
-	// disks; nor must a VM that is restored with LateDisks.
+	// Migrate is like Save, but the guest runs until nearly all of the state is written, and is slowed down if it
+	// changes its memory faster than the memory is written. If the emulator would lose some of those changes, the guest
+	// is paused first. After an error the VM may be running or paused. The caller must not change the VM's disks until
+	// the VM is resumed; the same holds for a VM that is restored with LateDisks.
 	Migrate(ctx context.Context, name string, w io.Writer) error
 
 	// AttachDisk attaches a disk, also for later starts. It does nothing if the VM has a disk with the same serial
@@ -82,8 +82,8 @@ type Driver interface {
 	AttachDisk(ctx context.Context, name string, d *Disk) error
 	// DetachDisk detaches a disk, and returns once the guest has released it. It is no error if there is no such disk.
 	DetachDisk(ctx context.Context, name, serial string) error
-	// EjectDisk completes a DetachDisk that the guest has not answered. The guest loses the disk, and what it has not written
-	// to it yet. If the call is interrupted, the VM may stay paused.
+	// EjectDisk completes a DetachDisk to which the guest has not responded. The guest loses the disk and any data that
+	// it has not written yet. If the call is interrupted, the VM may stay paused.
 	EjectDisk(ctx context.Context, name, serial string) error
 	// ResizeDisk grows a disk of a running VM to size bytes, and its file if necessary. It returns ErrState if the
 	// VM is off; the caller can then grow the file itself.
@@ -95,17 +95,21 @@ type Driver interface {
 	Disks(ctx context.Context, name string) (map[string][]string, error)
 	// DiskRequests returns how many reads and writes the guest has made on all its disks since its VM started.
 	DiskRequests(ctx context.Context, name string) (int64, error)
-	// FreezeDisks makes a VM that is on write to new layers, on all the disks at one instant. The Path of each is an
-	// empty layer, and the first of its Layers is the file written so far. It skips disks that have their Path already.
+	// FreezeDisks makes a VM that is on write to new layers, on all the disks at one instant. The Path of each disk is
+	// an empty layer, and the first of its Layers is the file that was written so far. Disks that already write to
+	// their Path are skipped.
 	FreezeDisks(ctx context.Context, name string, disks []Disk) error
-	// MergeLayer copies a frozen layer of a VM that is on into the layer below, and takes it out of the disk. It does
-	// nothing if the disk has no such layer. If ctx ends first, the merge goes on until the disk is changed otherwise.
+	// MergeLayer copies a frozen layer of a VM that is on into the layer below, and removes the frozen layer from the
+	// disk. It does nothing if the disk has no such layer. If ctx ends first, the merge continues until another call
+	// changes the disk.
 	MergeLayer(ctx context.Context, name, serial, layer string) error
-	// PullDisk copies all that lies below the top layer of a VM's disk into that layer, at most rate MiB/s unless that is
-	// 0, and takes the other files out of the disk. The copy is durable only once the layer is frozen. progress is told the
-	// percentage now and then. If ctx ends first, the copy goes on until the disk is changed otherwise.
+	// PullDisk copies all data below the top layer of a VM's disk into the top layer, and removes the other files from
+	// the disk. It copies at most rate MiB/s, unless rate is 0. The copied data is durable only once the layer is
+	// frozen. progress is called periodically with the percentage. If ctx ends first, the copying continues until
+	// another call changes the disk.
 	PullDisk(ctx context.Context, name, serial string, rate int, progress func(percent int)) error
-	// ForgetKey makes the hypervisor forget the key of a disk that no VM has any more. It is no error if it has none.
+	// ForgetKey makes the hypervisor forget the key of a disk that no VM uses any more. It is no error if the
+	// hypervisor has no such key.
 	ForgetKey(ctx context.Context, serial string) error
 	// AttachNIC attaches a network interface, also for later starts. It does nothing if the VM has an interface with
 	// the same MAC and tap.

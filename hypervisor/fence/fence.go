@@ -7,7 +7,7 @@
 // # Guarantees
 //
 //   - A guarded process does not run after the deadline, even if the server or the keeper is killed, stopped or starved.
-//   - Only a keeper continues a process, so that cannot happen after the deadline either.
+//   - Only a keeper resumes a stopped process, so no process is resumed after the deadline.
 //   - A server that restarts before the deadline finds its keeper, and the processes notice nothing.
 //   - Deadlines are on CLOCK_BOOTTIME, which cannot be set and goes on while the host sleeps.
 //
@@ -36,7 +36,7 @@ import (
 // ErrExpired means that the deadline has passed.
 var ErrExpired = errors.New("fence: the lease has ended")
 
-// callLimit is how long the keeper may take to answer.
+// callLimit is how long the keeper may take to respond.
 const callLimit = 5 * time.Second
 
 // Now returns the time since the boot of this host.
@@ -132,12 +132,12 @@ func (f *Fence) dial(ctx context.Context, start bool) (net.Conn, error) {
 }
 
 func (f *Fence) start(socket string) error {
-	if f.child != nil { // it no longer listens
+	if f.child != nil { // the old keeper no longer listens
 		_ = f.child.Process.Kill()
 		_ = f.child.Wait()
 		f.child = nil
 	}
-	_ = os.Remove(socket) // if it stays, Listen says so
+	_ = os.Remove(socket) // if the socket remains, Listen reports the error
 	l, err := net.ListenUnix("unix", &net.UnixAddr{Name: socket})
 	if err != nil {
 		return err

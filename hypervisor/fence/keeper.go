@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// request has one field set. The answer is a JSON string with the error, or an empty one. A keeper outlives upgrades of the
-// server, so neither may change.
+// request has exactly one field set. The response is a JSON string with the error, or an empty string. A keeper
+// outlives upgrades of the server, so neither format may change.
 type request struct {
 	Deadline time.Duration `json:"deadline,omitempty"`
 	Guard    int           `json:"guard,omitempty"`
@@ -96,8 +96,8 @@ func (k *keeper) dieAt(deadline time.Duration) error {
 	return nil
 }
 
-// guard arms both ends of a pipe: the one that the kernel closes first makes the other send the signal. The kernel refers to
-// the process itself, not to its number, so a later process with that number gets none.
+// guard arms both ends of a pipe: the end that the kernel closes first makes the other end send the signal. The kernel
+// refers to the process itself, not to its ID, so a later process with the same ID gets no signal.
 func (k *keeper) guard(pid int) error {
 	for other, pipe := range k.pipes {
 		if errors.Is(unix.Kill(other, 0), unix.ESRCH) {

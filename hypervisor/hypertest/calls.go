@@ -137,7 +137,7 @@ func (s *Suite) testContexts(t *testing.T) {
 	}
 	m.want(hypervisor.StateOff)
 
-	// Calls that end halfway. The race detector tells if one still writes to what it has returned.
+	// Interrupt calls halfway. The race detector reports a call that still writes to a result that it has returned.
 	for i := range 200 {
 		for name, call := range map[string]func(context.Context) error{
 			"get":   func(ctx context.Context) error { _, err := m.d.Get(ctx, m.spec.Name); return err },

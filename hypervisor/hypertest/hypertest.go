@@ -166,7 +166,8 @@ func (m *testVM) event(what string) hypervisor.Event {
 		if !ok {
 			m.t.Fatalf("%s: the events ended", what)
 		}
-		// The first one comes at once. Another one comes when the driver has subscribed to the daemon's events.
+		// The first EventResync arrives at once. A second arrives when the driver has subscribed to the daemon's
+		// events.
 		if e.Kind == hypervisor.EventResync {
 			if m.lists++; m.lists > 2 {
 				m.t.Fatalf("%s: told to list for the third time", what)

@@ -66,7 +66,7 @@ func Open(ctx context.Context, d *hypervisor.Disk) (*Device, error) {
 		dev.done <- t.run(ctx, "qemu-nbd", args...)
 	}()
 	if err := dev.handshake(); err != nil {
-		defer time.AfterFunc(time.Second, stop).Stop() // it has that long to say why
+		defer time.AfterFunc(time.Second, stop).Stop() // qemu-nbd has this long to report the reason
 		return nil, fmt.Errorf("open %s: %w", d.Path, errors.Join(err, dev.conn.Close(), <-dev.done))
 	}
 	return dev, nil
@@ -114,7 +114,7 @@ func (d *Device) request(command uint16, p []byte, offset int64) error {
 	case command == nbdRead:
 		_, err = io.ReadFull(d.conn, p)
 	}
-	if errors.Is(err, io.EOF) { // of the connection, which callers must not take for that of the disk
+	if errors.Is(err, io.EOF) { // the end of the connection, which callers must not take for the end of the disk
 		return io.ErrUnexpectedEOF
 	}
 	return err

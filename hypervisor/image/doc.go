@@ -1,4 +1,4 @@
-// Package image inspects, converts and makes disk files.
+// Package image inspects, converts and creates disk files.
 //
 // # Guarantees
 //

@@ -15,9 +15,10 @@ const (
 	syncEvery = 32 << 20
 )
 
-// Fill makes a disk of one layer, which no VM uses, independent of its backing file. blocks yields the numbers of that
-// file's blocks with data, and read returns one; blockSize is a multiple of 64 KiB. Fill writes only what the layer does not
-// cover. So the disk reads the same at every moment, and a second call goes on where the first has ended.
+// Fill makes a disk with one layer independent of its backing file. No VM may use the disk. blocks yields the numbers
+// of the backing file's blocks that have data, and read returns one block; blockSize is a multiple of 64 KiB. Fill
+// writes only the clusters that the layer does not cover. So the disk has the same content at every moment, and a
+// second call continues where the first ended.
 func Fill(ctx context.Context, d *hypervisor.Disk, blockSize int64, blocks iter.Seq2[int64, error], read func(block int64) ([]byte, error)) (err error) {
 	clusters, err := Blocks(ctx, d, clusterSize, 1)
 	if err != nil {
@@ -29,7 +30,7 @@ func Fill(ctx context.Context, d *hypervisor.Disk, blockSize int64, blocks iter.
 	}
 	alone := *d
 	alone.Backing = nil
-	dev, err := Open(context.WithoutCancel(ctx), &alone) // killed, it would leave unused clusters in the file
+	dev, err := Open(context.WithoutCancel(ctx), &alone) // a killed qemu-nbd would leave unused clusters in the file
 	if err != nil {
 		return err
 	}

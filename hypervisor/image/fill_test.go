@@ -66,7 +66,8 @@ func serve(t *testing.T, export nbd.Export) string {
 	return l.Addr().String()
 }
 
-// A layer on an export reads its bytes or fails. Filled, over an interruption, it has them and what was written to it before.
+// A layer on top of an export reads the export's bytes or fails. After an interrupted and resumed Fill, the layer has
+// those bytes and its own earlier writes.
 func TestFill(t *testing.T) {
 	ctx := t.Context()
 	d := &hypervisor.Disk{Path: filepath.Join(t.TempDir(), "disk"), Format: hypervisor.QCOW2,
@@ -108,7 +109,7 @@ func TestFill(t *testing.T) {
 	}
 }
 
-// A snapshot is restored onto zeros, so an encrypted raw disk must begin with them.
+// A snapshot is restored onto zeros, so a new encrypted raw disk must read as zeros.
 func TestEncryptedRawDisk(t *testing.T) {
 	d := &hypervisor.Disk{Path: filepath.Join(t.TempDir(), "disk"), Format: hypervisor.Raw, Key: "secret", Shareable: true}
 	err := image.CreateLayer(t.Context(), d, block)

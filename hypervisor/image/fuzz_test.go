@@ -8,7 +8,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
 
-// FuzzRead holds the readers of headers to their bounds. What they accept has a size within the limit.
+// FuzzRead checks that the header parsers stay within their bounds, and that every accepted image has a size within the
+// limit.
 func FuzzRead(f *testing.F) {
 	qcow2 := make([]byte, 128)
 	copy(qcow2, "QFI\xfb")

@@ -31,14 +31,14 @@ func write(t *testing.T, path string, body []byte) string {
 	return path
 }
 
-// source is a raw disk of 8 MiB with something in it.
+// source creates a raw disk of 8 MiB with some data.
 func source(t *testing.T, dir string) (string, []byte) {
 	body := make([]byte, 8<<20)
 	copy(body[1<<20:], bytes.Repeat([]byte("aureole"), 10000))
 	return write(t, filepath.Join(dir, "source.raw"), body), body
 }
 
-// TestFormats reads and converts what qemu-img makes of each format.
+// TestFormats inspects and converts an image of each format, created by qemu-img.
 func TestFormats(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -87,7 +87,8 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestVirtualBoxVHD converts what VirtualBox makes: the size is in the footer, and a geometry beside it that is rounded down.
+// TestVirtualBoxVHD converts a VHD as VirtualBox creates it: the footer has the exact size, and a geometry that is
+// rounded down.
 func TestVirtualBoxVHD(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"dynamic", "fixed"} {
@@ -125,7 +126,7 @@ func TestVirtualBoxVHD(t *testing.T) {
 	}
 }
 
-// TestHostile offers images that want to read other files of the host, or its memory.
+// TestHostile offers images that would read other files of the host or exhaust its memory.
 func TestHostile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

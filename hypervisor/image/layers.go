@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// CreateLayer makes the empty file d.Path of size bytes, on top of the other files of d. It replaces a file of that
+// CreateLayer creates the empty file d.Path of size bytes, on top of the other files of d. It replaces a file of that
 // name and does not sync: the caller gives a temporary name.
 func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	if size <= 0 || size > MaxVirtualSize {
@@ -36,8 +36,8 @@ func CreateLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	case d.Backing != nil && d.Backing.Export == "":
 		args = append(args, "-u", "-F", string(d.Backing.Format), "-b", d.Backing.Path)
 	}
-	// With subclusters of 4 KiB, a small write after a snapshot copies nothing from below. A disk that is being filled goes
-	// without: filling works on whole clusters.
+	// With subclusters of 4 KiB, a small write after a snapshot copies nothing from lower layers. A disk that is being
+	// filled gets no subclusters, because filling works on whole clusters.
 	if len(d.Layers) > 0 && (d.Backing == nil || d.Backing.Export == "") {
 		args = append(args, "-o", "extended_l2=on,cluster_size=128k")
 	}
@@ -61,7 +61,8 @@ func create(ctx context.Context, d *hypervisor.Disk, size int64, options ...stri
 	}
 }
 
-// createRaw makes a raw disk of zeros. With a key they have to be written: a hole of the file would read as noise.
+// createRaw creates a raw disk of zeros. On an encrypted disk the zeros must be written, because a hole in the file
+// would decrypt to noise.
 func createRaw(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	if d.Key == "" {
 		return os.Truncate(d.Path, size)
@@ -96,8 +97,8 @@ func GrowLayer(ctx context.Context, d *hypervisor.Disk, size int64) error {
 	return syncFile(d.Path)
 }
 
-// MergeLayer copies the second lowest of d.Layers into the lowest; the caller may then remove it. No VM may use the
-// disk. If MergeLayer is interrupted, the disk reads as before.
+// MergeLayer copies the second lowest of d.Layers into the lowest; the caller may then remove the second lowest. No VM
+// may use the disk. If MergeLayer is interrupted, the disk's content is unchanged.
 func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	files := append([]string{d.Path}, d.Layers...)
 	n := len(files)
@@ -122,7 +123,7 @@ func MergeLayer(ctx context.Context, d *hypervisor.Disk) error {
 	if err := syncFile(bottom); err != nil {
 		return err
 	}
-	// The header is kept true for operators who open the files by hand.
+	// The header is kept correct for operators who open the files by hand.
 	part.Path, part.Layers, part.Backing = above, nil, nil
 	t = newTool(d.Key)
 	return t.qemuImg(ctx, "rebase", "-u", "-F", string(QCOW2), "-b", bottom, t.disk(&part, part.Path))

@@ -39,8 +39,8 @@ func convert(ctx context.Context, from string, info Info, to string) error {
 	})
 }
 
-// Pack converts a disk to a file for other hypervisors. It is told the format of the disk, since a guest may have written
-// anything to a raw one.
+// Pack converts a disk to a file for other hypervisors. The caller gives the disk's format, because a guest may have
+// written any header to a raw disk.
 func Pack(ctx context.Context, from string, have Format, to string, want Format) error {
 	args := []string{"convert", "-O", string(want)}
 	switch want {

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/nbd"
 )
 
-// fileExport exports a file with room to grow.
+// fileExport exports a file that can grow.
 type fileExport struct{ *os.File }
 
 func (fileExport) Size() int64                              { return 1 << 30 }

@@ -20,7 +20,7 @@ const (
 	humanMonitor   = 1 // a flag of a monitor command
 )
 
-// What the monitor answers.
+// Patterns of the monitor's responses.
 var (
 	hotplugPorts = regexp.MustCompile(`([0-9a-f]+)-[0-9a-f]+ .*: acpi-pci-hotplug`)
 	portValue    = regexp.MustCompile(`= 0x([0-9a-f]+)`)
@@ -66,7 +66,7 @@ func (m *monitor) run(format string, args ...any) (out string) {
 	return out
 }
 
-// number returns the number that a pattern finds in the answer to a command.
+// number returns the number that a pattern finds in the response to a command.
 func (m *monitor) number(pattern *regexp.Regexp, base int, format string, args ...any) (n uint64) {
 	out := m.run(format, args...)
 	switch found := pattern.FindStringSubmatch(out); {

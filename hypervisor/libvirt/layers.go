@@ -161,7 +161,8 @@ type job struct {
 
 // runJob starts a job, unless it runs already, and waits until it is done.
 func (d *Driver) runJob(ctx context.Context, op, name, serial string, j job) error {
-	// A job is gone a moment before the description shows its result, so one look does not tell that it failed.
+	// A job disappears a moment before the description shows its result, so a single check cannot tell that the job
+	// failed.
 	const looks = 20
 	for idle := 0; ; {
 		done, percent := false, 0
@@ -208,7 +209,7 @@ func abortJob(l *lv.Libvirt, dom lv.Domain, target string) error {
 	if running, err := hasJob(l, dom, target); !running || err != nil {
 		return err
 	}
-	if err := l.DomainBlockJobAbort(dom, target, 0); !isCode(err, lv.ErrInvalidArg) { // that code: it has ended meanwhile
+	if err := l.DomainBlockJobAbort(dom, target, 0); !isCode(err, lv.ErrInvalidArg) { // ErrInvalidArg: the job has ended meanwhile
 		return err
 	}
 	return nil

@@ -26,7 +26,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Tests of drivers need libvirtd, qemu and root; "make setup-system" sees to the former.
+// The driver's tests need root, libvirtd and qemu; "make setup-system" installs the programs.
 
 func open(t *testing.T, owner string) hypervisor.Driver {
 	t.Helper()
@@ -40,7 +40,7 @@ func open(t *testing.T, owner string) hypervisor.Driver {
 	return d
 }
 
-// tiny builds the image once, beside the clients that other tests use.
+// tiny builds the image once, in the test cache.
 var tiny = sync.OnceValues(func() (*tinyimage.Image, error) {
 	dir, err := testutil.Cache()
 	if err != nil {
@@ -81,7 +81,7 @@ func TestDriverQEMU(t *testing.T) {
 				t.Fatal(err)
 			}
 			s := spec(name, dir)
-			// In a place that the emulator's user reaches, whatever the cache's is.
+			// The files go where the emulator's user can read them, whatever the permissions of the cache are.
 			s.Boot.Cmdline = img.Cmdline + " " + harness.QuickBoot
 			for to, from := range map[*string]string{&s.Boot.Kernel: img.Kernel, &s.Boot.Initrd: img.Initrd} {
 				b, err := os.ReadFile(from)

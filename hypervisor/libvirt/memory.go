@@ -63,14 +63,15 @@ func (d *Driver) Migrate(ctx context.Context, name string, w io.Writer) error {
 		}
 	}
 	copied := d.migrateTo(ctx, name, w)
-	status, err := d.awaitMigration(context.WithoutCancel(ctx), name) // or it might pause the VM later
+	status, err := d.awaitMigration(context.WithoutCancel(ctx), name) // otherwise the migration might pause the VM later
 	if err = cmp.Or(copied, err); err == nil && status != "completed" {
 		err = fmt.Errorf("save %s: the migration has %s", name, status)
 	}
 	return err
 }
 
-// pauseForSave pauses a VM. After an interrupted Save, the emulator allows another only once the guest has run again.
+// pauseForSave pauses a VM. After an interrupted Save, the emulator allows another Save only once the guest has run
+// again.
 func (d *Driver) pauseForSave(ctx context.Context, name string) error {
 	earlier, err := d.awaitMigration(ctx, name)
 	if err == nil && earlier != "" {

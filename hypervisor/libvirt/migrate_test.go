@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// countingSector is a boot sector that counts in a register and in 112 pages. It prints "." now and then, or "X" once they differ.
+// countingSector is a boot sector that keeps a counter in a register and in 112 pages. It prints "." periodically, or
+// "X" once the counters differ.
 const countingSector = "" +
 	"\xfa\x31\xdb\xba\xf8\x03" + //         cli; xor bx, bx; mov dx, COM1
 	"\xb8\x00\x10" + //                     round: mov ax, 0x1000
@@ -27,7 +28,7 @@ const countingSector = "" +
 	"\xb0\x2e\xee\xeb\xe1" + //             mov al, '.'; out dx, al; jmp round
 	"\xb0\x58\xee\xf4" //                   differ: mov al, 'X'; out dx, al; hlt
 
-// slowBuffer takes 1 MB a second, so that a migration needs several rounds.
+// slowBuffer accepts 1 MB per second, so that a migration needs several rounds.
 type slowBuffer struct{ bytes []byte }
 
 func (b *slowBuffer) Write(p []byte) (int, error) {

@@ -64,8 +64,9 @@ func (d *Driver) awaitStatus(ctx context.Context, name, query string, busy ...st
 	}
 }
 
-// prepareMigration makes migrations leave out a memory file, and returns the path for their socket. That is beside the
-// monitor's socket, in a directory that the emulator may use and that the daemon removes with it.
+// prepareMigration makes migrations leave out a memory file, and returns the path for the migration socket. The path is
+// beside the monitor's socket, in a directory that the emulator may use and that the daemon removes when the emulator
+// ends.
 func (d *Driver) prepareMigration(ctx context.Context, name string, lateDisks bool) (*net.UnixAddr, error) {
 	dir, err := d.emulatorDir(ctx, name)
 	if err != nil {

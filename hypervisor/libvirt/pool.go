@@ -43,7 +43,7 @@ func newPool(cfg Config) *pool {
 }
 
 // do calls fn with a connection. If ctx ends first, do returns, while fn continues in the background until the daemon
-// answers or the connection is closed.
+// responds or the connection is closed.
 func (p *pool) do(ctx context.Context, fn func(*lv.Libvirt) error) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -18,8 +18,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/libvirt"
 )
 
-// proxy stands between a driver and the daemon, and can die, return, or stop to answer, which the daemon that all tests share
-// must not.
+// proxy sits between a driver and the daemon. It can go down, come back or stop responding, which the real daemon must
+// not do because all tests share it.
 type proxy struct {
 	t      *testing.T
 	socket string
@@ -32,7 +32,7 @@ type proxy struct {
 }
 
 func newProxy(t *testing.T) *proxy {
-	dir, err := os.MkdirTemp("", "lv") // a socket's name is short
+	dir, err := os.MkdirTemp("", "lv") // the path of a socket must be short
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,11 +114,11 @@ func (p *proxy) hear(yes bool) {
 	p.mu.Unlock()
 }
 
-// TestReconnect takes the daemon away: calls say so, and when it is back they work again, VMs run on, and watchers
-// are told to list.
+// TestReconnect makes the daemon unreachable, and checks that calls report it. When the daemon is back, calls work
+// again, the VMs still run, and watchers get an EventResync.
 func TestReconnect(t *testing.T) {
 	t.Parallel()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // for all, on a machine with much else to do
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // for the whole test, on a busy host
 	defer cancel()
 	owner := fmt.Sprintf("test-reconnect-%08x", rand.Uint32())
 	keeper := open(t, owner) // connected without the proxy
@@ -144,7 +144,7 @@ func TestReconnect(t *testing.T) {
 	if err := keeper.Start(ctx, name); err != nil { // this may take longer than the CallLimit
 		t.Fatal(err)
 	}
-	// What happens before the driver listens is told by a second word to list only.
+	// Changes before the driver has subscribed are reported only by a second EventResync.
 	lists := 0
 	for e := range events {
 		if e.Kind == hypervisor.EventResync {
@@ -159,7 +159,7 @@ func TestReconnect(t *testing.T) {
 	if _, err := d.Get(ctx, name); !errors.Is(err, hypervisor.ErrUnavailable) {
 		t.Fatalf("without the daemon: error %v, want %v", err, hypervisor.ErrUnavailable)
 	}
-	if err := keeper.Resume(ctx, name); err != nil { // behind its back
+	if err := keeper.Resume(ctx, name); err != nil { // bypassing the driver under test
 		t.Fatal(err)
 	}
 	os.Remove(p.socket)
@@ -186,7 +186,7 @@ func TestReconnect(t *testing.T) {
 		t.Fatal("told nothing of the pause")
 	}
 
-	// A daemon that hangs holds nobody up longer than he wants, and its connection is given up.
+	// A hanging daemon blocks no caller longer than the caller's context allows, and the driver closes the connection.
 	p.hear(false)
 	short, stop := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer stop()
@@ -201,7 +201,7 @@ func TestReconnect(t *testing.T) {
 		t.Fatalf("a daemon that hangs: error %v, want %v", err, hypervisor.ErrUnavailable)
 	}
 	p.hear(true)
-	for { // connections that heard nothing in time break one after the other
+	for { // connections whose calls timed out are closed one after the other
 		if _, err := d.Get(ctx, name); err == nil {
 			break
 		} else if !errors.Is(err, hypervisor.ErrUnavailable) {
@@ -210,7 +210,7 @@ func TestReconnect(t *testing.T) {
 	}
 }
 
-// TestNoDaemon says what is missing.
+// TestNoDaemon checks that the error names the missing daemon.
 func TestNoDaemon(t *testing.T) {
 	t.Parallel()
 	_, err := libvirt.Open(t.Context(), libvirt.Config{Owner: "nobody", Socket: "/nonexistent/libvirt-sock"})

@@ -20,8 +20,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
 
-// TestTinyImage boots the tiny image from its own disk, as an instance does: an overlay on a shared base, larger than the
-// image. What is written there is there at the next start.
+// TestTinyImage boots the tiny image from its own disk, as an instance does: an overlay that is larger than the image,
+// on a shared base. Data written to the disk survives a restart.
 func TestTinyImage(t *testing.T) {
 	t.Parallel()
 	img, err := tiny()
@@ -95,10 +95,10 @@ func TestTinyImage(t *testing.T) {
 	c.send("ls -l /dev/disk/by-id/; while [ $(df -m / | awk 'NR==2 {print $2}') -lt 800 ]; do sleep 1; done; echo gr''own\n")
 	c.wait("virtio-vol0123456789abcdef0")
 	c.wait("grown")
-	// The kernel began with one of its processors.
+	// The kernel started with only one of its processors.
 	c.send("echo processors=$(nproc)\n")
 	c.wait("processors=2")
-	// The balloon takes memory back, and gives it.
+	// The balloon reclaims memory from the guest and returns it.
 	const total = "$(awk '/MemTotal/ {print int($2/1024)}' /proc/meminfo)"
 	balloon := func(kib string) {
 		t.Helper()
@@ -131,8 +131,8 @@ func TestTinyImage(t *testing.T) {
 	}
 	t.Logf("%v of CPU, RSS %d MiB", stats.CPUTime.Round(time.Millisecond), stats.MemoryRSS>>20)
 
-	// The base belongs to all VMs: it is neither written nor given away. No other user of the host reads it, nor a disk,
-	// nor a console.
+	// All VMs share the base, so it is not written and keeps its owner. No other user of the host can read the base, a
+	// disk or a console log.
 	if info, err := os.Stat(base); err != nil || info.Sys().(*syscall.Stat_t).Uid != 0 {
 		t.Errorf("the base: %v, %v", info, err)
 	}
@@ -143,17 +143,17 @@ func TestTinyImage(t *testing.T) {
 	}
 }
 
-// nobody is a user whom nothing belongs to.
+// nobody is a user who owns no files.
 const nobody = 65534
 
-// readAs has a user of the host read a file.
+// readAs reads a file as another user of the host.
 func readAs(uid uint32, file string) error {
 	cmd := exec.Command("head", "-c", "1", file)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
 	return cmd.Run()
 }
 
-// terminal collects what a console says.
+// terminal collects the output of a console.
 type terminal struct {
 	t  *testing.T
 	w  io.Writer
@@ -186,7 +186,7 @@ func (c *terminal) send(text string) {
 	}
 }
 
-// wait passes over the output until text came.
+// wait skips output until text appears.
 func (c *terminal) wait(text string) {
 	c.t.Helper()
 	for end := time.Now().Add(90 * time.Second); ; time.Sleep(50 * time.Millisecond) {

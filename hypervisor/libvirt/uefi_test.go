@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// TestUnsignedUEFI starts what nobody signed from a disk that boots by UEFI: Secure Boot is off, as on EC2 for images that bring no keys
+// TestUnsignedUEFI boots an unsigned program from a UEFI disk. Secure Boot is off, as on EC2 for images without keys
 // (EC2 User Guide, "UEFI Secure Boot": "by default, UEFI Secure Boot is deactivated").
 func TestUnsignedUEFI(t *testing.T) {
 	t.Parallel()
@@ -28,7 +28,8 @@ func TestUnsignedUEFI(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer os.RemoveAll(dir)
-	// The kernel of the tiny image is a program of UEFI, too. Where firmware looks for one on a disk that it does not know:
+	// The kernel of the tiny image is also a UEFI program. The firmware looks for a program at this path on an unknown
+	// disk.
 	loader, disk := filepath.Join(dir, "files", "EFI", "BOOT", "BOOTX64.EFI"), filepath.Join(dir, "disk")
 	if err := os.MkdirAll(filepath.Dir(loader), 0o700); err != nil {
 		t.Fatal(err)

@@ -127,8 +127,8 @@ func (h *hub) relay() (subscribed bool, err error) {
 	for {
 		select {
 		case e := <-events:
-			// If the daemon does not respond in time whose event it is, the event is lost. Returning makes a new
-			// subscription, and then watchers get an EventResync.
+			// If the daemon does not report the owner of the event's VM in time, the event is lost. Returning creates a
+			// new subscription, and then watchers get an EventResync.
 			if err := h.handle(e); err != nil && h.ctx.Err() == nil {
 				return true, fmt.Errorf("cannot tell what an event is about: %w", err)
 			}

@@ -151,7 +151,7 @@ func (d *Driver) devicesXML(s *hypervisor.Spec) *lx.DomainDeviceList {
 		Backend: &lx.DomainRNGBackend{Random: &lx.DomainRNGBackendRandom{Device: "/dev/urandom"}},
 	}}
 	dev.MemBalloon = &lx.DomainMemBalloon{Model: "virtio", FreePageReporting: "on"}
-	if s.MemoryFile != "" { // a balloon would punch holes in the file, under all machines that share it
+	if s.MemoryFile != "" { // a balloon would punch holes in the file, for all VMs that share it
 		dev.MemBalloon = &lx.DomainMemBalloon{Model: "none"}
 	}
 	dev.Controllers = []lx.DomainController{{Type: "usb", Model: "none"}}
@@ -200,7 +200,7 @@ func diskXML(d *hypervisor.Disk, target string) lx.DomainDisk {
 		x.ReadOnly = &lx.DomainDiskReadOnly{}
 	}
 	if d.Shareable {
-		x.Shareable, x.Driver.Cache = &lx.DomainDiskShareable{}, "writeback" // the machines share the cache of the host
+		x.Shareable, x.Driver.Cache = &lx.DomainDiskShareable{}, "writeback" // the VMs share the cache of the host
 	}
 	if d.Limits != (hypervisor.Limits{}) {
 		x.IOTune = &lx.DomainDiskIOTune{TotalIopsSec: d.Limits.IOPS, TotalBytesSec: d.Limits.Bytes}

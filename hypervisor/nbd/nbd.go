@@ -2,8 +2,8 @@
 // (https://github.com/NetworkBlockDevice/nbd/blob/master/doc/proto.md), as far as qemu needs it for a file: fixed
 // newstyle negotiation, structured replies, reads, block status, writes, trims and flushes.
 //
-// A read is answered with all its bytes or with an error. Whoever can connect can use every export. The package knows
-// nothing of where the bytes come from.
+// A read returns all requested bytes or an error. Any client that can connect can use every export. The package does
+// not know where the bytes come from.
 package nbd
 
 import (
@@ -31,7 +31,7 @@ type Writable interface {
 	Export
 	Write(ctx context.Context, p []byte, offset int64) error
 	Trim(ctx context.Context, offset, length int64) error
-	// Flush makes the changes durable that have returned.
+	// Flush makes all completed changes durable.
 	Flush(ctx context.Context) error
 	// Close is called last.
 	Close() error
@@ -98,7 +98,7 @@ func Serve(ctx context.Context, conn net.Conn, open func(ctx context.Context, na
 	return err
 }
 
-// negotiate answers options until the client asks for an export, and returns its name.
+// negotiate responds to options until the client requests an export, and returns the export's name.
 func negotiate(conn io.ReadWriter) (string, error) {
 	be := binary.BigEndian
 	_, err := io.WriteString(conn, "NBDMAGICIHAVEOPT\x00\x01") // fixed newstyle

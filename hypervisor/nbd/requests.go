@@ -21,7 +21,7 @@ type request struct {
 	data           []byte // of a write
 }
 
-// transmit answers requests. It returns io.EOF after the last.
+// transmit serves requests. It returns io.EOF after the last request.
 func transmit(ctx context.Context, conn net.Conn, export Export, parallel int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -81,7 +81,7 @@ func (r request) respond(ctx context.Context, export Export) net.Buffers {
 		be.PutUint64(body, uint64(r.offset))
 		err = export.Read(ctx, body[8:], r.offset)
 	case cmdBlockStatus:
-		// A hole is not said to be zeros. qemu would take it for allocated, and a stream would copy it.
+		// A hole is not reported as zeros, because qemu would treat it as allocated, and a block stream would copy it.
 		state, data := uint32(stateHole), false
 		if r.length, data, err = export.Extent(ctx, r.offset, r.length); data {
 			state = 0

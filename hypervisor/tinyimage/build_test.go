@@ -11,8 +11,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestBuild makes the image, or takes that of an earlier run, and looks at what every reader of it expects. That it boots is
-// shown by the tests of the libvirt driver and of the whole system.
+// TestBuild builds the image, or reuses the image of an earlier run, and checks what its users expect of it. The tests
+// of the libvirt driver and the integration tests show that the image boots.
 func TestBuild(t *testing.T) {
 	t.Parallel()
 	dir := testutil.MustGet(testutil.Cache())(t) + "/tiny"

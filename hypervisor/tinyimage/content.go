@@ -12,14 +12,14 @@ import (
 	"strings"
 )
 
-// Kernel modules that the machine needs before and after it mounts its root disk, in any order. The modules that they
+// Kernel modules that the guest needs before and after it mounts its root disk, in any order. The modules that they
 // depend on are added.
 var (
 	bootModules = []string{"virtio_pci", "virtio_blk"}
 	rootModules = []string{"virtio_net", "virtio_rng", "virtio_balloon", "button", "evdev", "macvlan", "veth"}
 )
 
-// kernel returns the paths of the kernel image and of the folder with its modules.
+// kernel returns the paths of the kernel image and of the directory with its modules.
 func (b *build) kernel() (image, modules string, err error) {
 	found, err := filepath.Glob(filepath.Join(b.unpacked, "boot", "vmlinuz-*"))
 	if err != nil {
@@ -54,7 +54,7 @@ func (b *build) initrd(ctx context.Context, modules string) (*tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	// Load all modules at once: loading some of them later takes as long, and a machine without a root disk needs them,
+	// Load all modules at once: loading some of them later takes as long, and a guest without a root disk needs them,
 	// too.
 	return t, m.install(t, "modules", append(slices.Clone(bootModules), rootModules...))
 }
@@ -104,7 +104,7 @@ func (b *build) root(ctx context.Context, modules string) (*tree, error) {
 	t.add("bin/reseed", 0o755, reseed)
 	text := func(name string, perm fs.FileMode, body string) { t.add(name, perm, []byte(body)) }
 	text("etc/passwd", 0o644, "root:x:0:0:root:/root:/bin/sh\nec2-user:x:1000:1000:EC2 user:/home/ec2-user:/bin/sh\n")
-	// Root has no password on the console, which only the machine's owner can open. Over SSH, only keys are accepted.
+	// Root has no password on the console, which only the VM's owner can open. Over SSH, only keys are accepted.
 	text("etc/shadow", 0o600, "root::19000:0:99999:7:::\nec2-user:*:19000:0:99999:7:::\n")
 	text("etc/group", 0o644, "root:x:0:\ntty:x:5:\nec2-user:x:1000:\n")
 	text("etc/shells", 0o644, "/bin/sh\n")

@@ -132,7 +132,7 @@ func (b *build) rootPartition(ctx context.Context, path string, root *tree) erro
 		return err
 	}
 	ext := filepath.Join(b.work, "root.ext4")
-	// Initialize the inode tables now, or the machine would do it in the background after its first boot. The journal is
+	// Initialize the inode tables now, or the guest would do it in the background after its first boot. The journal is
 	// small, and there are enough reserved descriptors to grow the mounted file system to a terabyte.
 	if _, err := run(ctx, b.work, "/sbin/mke2fs", "-q", "-t", "ext4", "-L", "root", "-b", "4096", "-J", "size=4", "-N", "4096", "-m", "0",
 		"-E", "root_owner=0:0,lazy_itable_init=0,resize=268435456", "-d", files, ext, strconv.Itoa(rootSize/4096)); err != nil {

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 )
 
-// reseedProgram returns a program that makes the kernel seed its random numbers anew. Its standard input must be /dev/urandom.
-// No package has a small tool for this one system call, and the image is made without a compiler.
+// reseedProgram returns a program that makes the kernel reseed its random number generator. Its standard input must be
+// /dev/urandom. No package has a small tool for this one system call, and the image is built without a compiler.
 func reseedProgram() ([]byte, error) {
 	const code = "" +
 		"\xb8\x10\x00\x00\x00" + // mov eax, SYS_ioctl

@@ -1,8 +1,8 @@
-// Package tinyimage makes a small machine image from packages of the Debian release that it runs on: the cloud kernel,
-// busybox, dropbear and the ext4 tools. The machine gets its address by DHCP, and its name, SSH keys and user data from
-// the EC2 metadata service (version 2). It has an SSH server, shuts down when the power button is pressed, and keeps what
-// is written to its root disk. The quick start and the tests use it. It needs 64 MiB of disk space and 96 MiB of memory,
-// and no downloads except the packages.
+// Package tinyimage builds a small machine image from packages of the Debian release that it runs on: the cloud kernel,
+// busybox, dropbear and the ext4 tools. The guest gets its address by DHCP, and its name, SSH keys and user data from
+// the EC2 metadata service (version 2). It has an SSH server, shuts down when the power button is pressed, and keeps
+// what is written to its root disk. The quick start and the tests use the image. It needs 64 MiB of disk space and 96
+// MiB of memory, and no downloads except the packages.
 //
 // # Guarantees
 //
@@ -50,7 +50,7 @@ type Image struct {
 	// Kernel and Initrd boot the disk without a boot loader, with Cmdline. Without a disk, they boot to a shell.
 	Kernel, Initrd string
 	Cmdline        string
-	// Version identifies the content. Images with the same version are the same machine.
+	// Version identifies the content. Images with the same version are equivalent.
 	Version string
 }
 

@@ -21,10 +21,10 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// load writes, replaces and deletes objects until stop, and knows what was answered.
+// load writes, replaces and deletes objects until it is stopped, and records which writes were acknowledged.
 type load struct {
 	mu      sync.Mutex
-	written map[string]int // size of objects that stay
+	written map[string]int // sizes of the objects that are never deleted
 	stop    atomic.Bool
 	done    sync.WaitGroup
 }
@@ -39,7 +39,7 @@ func (l *load) start(t *testing.T, c *s3.Client) {
 				size := []int{500, 20_000, 300_000}[i%3]
 				key := fmt.Sprintf("stays/%d/%d", w, i)
 				if i%2 == 1 {
-					key = fmt.Sprintf("goes/%d/%d", w, i%10) // replaced and deleted again and again: food for the collector
+					key = fmt.Sprintf("goes/%d/%d", w, i%10) // replaced and deleted repeatedly, to give the collector work
 				}
 				if _, err := c.PutObject(t.Context(), &s3.PutObjectInput{Bucket: aws.String("load"), Key: &key, Body: bytes.NewReader(content(key, size))}); err != nil {
 					t.Errorf("put %s: %v", key, err)
@@ -68,7 +68,7 @@ func content(key string, size int) []byte {
 	return harness.Bytes(seed, size)
 }
 
-// answered is what was written by now.
+// answered returns the writes that have been acknowledged so far.
 func (l *load) answered() map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -79,7 +79,7 @@ func (l *load) answered() map[string]int {
 	return m
 }
 
-// check: everything that was answered before the backup is there, and whatever else is there is whole.
+// check verifies that every write acknowledged before the backup exists, and that all other objects are complete.
 func check(t *testing.T, c *s3.Client, answered map[string]int) {
 	t.Helper()
 	pages := s3.NewListObjectsV2Paginator(c, &s3.ListObjectsV2Input{Bucket: aws.String("load")})
@@ -123,7 +123,7 @@ func list(t *testing.T, env []string, place string) (all []listed) {
 	return all
 }
 
-// TestBucket keeps the backups of a stopped server in a bucket of another one, without keys.
+// TestBucket stores the backups of a stopped server in a bucket of another server, without the encryption keys.
 func TestBucket(t *testing.T) {
 	s, vault := harness.Start(t, harness.Options{Alone: true}), harness.Start(t, harness.Options{TLS: true})
 	fill(t, s)
@@ -182,7 +182,7 @@ func exitCode(err error) int {
 	return -1
 }
 
-// makeBucket makes a bucket by the command line, which trusts the server's authority.
+// makeBucket creates a bucket with the command line, which trusts the server's certificate authority.
 func makeBucket(t *testing.T, s *harness.Server, name string) {
 	t.Helper()
 	_, err := client(t, s).CreateBucket(t.Context(), &s3.CreateBucketInput{Bucket: &name})

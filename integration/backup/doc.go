@@ -1,5 +1,6 @@
-// Package backup backs up and restores the real binary's data: beside writers, into folders and buckets, killed in the middle.
+// Package backup tests backups and restores with the real binary: during writes, to directories and buckets, and killed
+// halfway.
 //
-// What was answered before a backup began is there after a restore, byte for byte and with everything that is said about it; what was
-// written meanwhile is there as a whole or not at all. The package has no code of its own outside of tests.
+// Every write that was acknowledged before a backup began exists after a restore, byte for byte and with all its
+// metadata. An object written during the backup is either complete or absent. The package has only tests.
 package backup

@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// Root may back up a server of another user while it runs. On the folder of a stopped one it would leave files that the server cannot link
-// into its snapshots, so that later backups lacked what is in them.
+// Root may back up a running server of another user. In the directory of a stopped server, root would leave files that
+// the server cannot link into its snapshots, so later backups would lack the data in those files.
 func TestStoppedServerOfAnotherUser(t *testing.T) {
 	s := harness.Start(t, harness.Options{Alone: true})
 	const user = 65534

@@ -30,7 +30,8 @@ import (
 
 const passphrase = "AUREOLE_BACKUP_PASSPHRASE=correct horse battery staple"
 
-// aureole runs a command of the binary. It has a home of its own: no credentials of whoever runs the tests.
+// aureole runs a command of the binary in a home directory of its own, so that it finds no credentials of the
+// developer.
 func aureole(t *testing.T, env []string, args ...string) (string, error) {
 	t.Helper()
 	cmd := command(t, env, args...)
@@ -73,14 +74,14 @@ func client(t *testing.T, s *harness.Server, keys ...string) *s3.Client {
 	})
 }
 
-// customerKey is a key of SSE-C.
+// customerKey returns an SSE-C key.
 func customerKey() (algorithm, key, sum *string) {
 	k := []byte("0123456789abcdef0123456789abcdef")
 	h := md5.Sum(k)
 	return aws.String("AES256"), aws.String(base64.StdEncoding.EncodeToString(k)), aws.String(base64.StdEncoding.EncodeToString(h[:]))
 }
 
-// fill makes buckets with everything that S3 keeps, and returns the keys of a user.
+// fill creates buckets with every kind of data that S3 stores, and returns the access keys of a user.
 func fill(t *testing.T, s *harness.Server) (user []string) {
 	t.Helper()
 	ctx, c := t.Context(), client(t, s)
@@ -143,7 +144,7 @@ func fill(t *testing.T, s *harness.Server) (user []string) {
 	return []string{made.AccessKey, made.SecretKey}
 }
 
-// describe lists everything that S3 says of the buckets of fill, a line for each answer.
+// describe lists everything that S3 reports about the buckets that fill created, one line per response.
 func describe(t *testing.T, c *s3.Client) string {
 	t.Helper()
 	ctx := t.Context()
@@ -196,7 +197,7 @@ func describe(t *testing.T, c *s3.Client) string {
 	return b.String()
 }
 
-// note writes an answer down without what differs from request to request.
+// note writes a response to b, without the fields that differ from request to request.
 func note(t *testing.T, b *strings.Builder, of string, v any, err error) {
 	t.Helper()
 	if err != nil {
@@ -234,7 +235,7 @@ func same(t *testing.T, want, have string) {
 	}
 }
 
-// restart makes s serve other folders.
+// restart restarts s with other data directories.
 func restart(t *testing.T, s *harness.Server, folders ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -254,7 +255,7 @@ func folders(t *testing.T, n int) (all []string) {
 	return all
 }
 
-// noSnapshots waits until the server has removed what the backups read.
+// noSnapshots waits until the server has removed the snapshots that the backups read.
 func noSnapshots(t *testing.T, s *harness.Server) {
 	t.Helper()
 	var left []string

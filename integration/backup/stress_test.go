@@ -21,8 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestKilled kills backups and restores at random moments. The last good backup stays good, no server starts on half a restore, and the same command
-// run again finishes the work.
+// TestKilled kills backups and restores at random moments. The last good backup stays valid, no server starts on an
+// incomplete restore, and running the same command again finishes the work.
 func TestKilled(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 2})
 	fill(t, s)
@@ -61,7 +61,7 @@ func TestKilled(t *testing.T) {
 		for range 4 {
 			kill(time.Duration(50+rand.IntN(600))*time.Millisecond, restore...)
 			if _, err := os.Stat(filepath.Join(to[0], "aureole-restore.json")); err != nil {
-				continue // not begun, or done
+				continue // the restore had not begun, or had finished
 			}
 			out, err := aureole(t, nil, "serve", "--data", to[0], "--listen", "127.0.0.1:0", "--admin-listen", "off")
 			if exitCode(err) != 4 || !strings.Contains(out, "restore again") {
@@ -76,7 +76,7 @@ func TestKilled(t *testing.T) {
 	}
 }
 
-// TestUnderLoad backs up three devices beside writers, deletions and compactions, and restores onto two.
+// TestUnderLoad backs up three devices during writes, deletions and compactions, and restores onto two devices.
 func TestUnderLoad(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 3, Args: []string{"--delete-grace", "1ms"}})
 	c := client(t, s)
@@ -111,7 +111,7 @@ func TestUnderLoad(t *testing.T) {
 	}
 	noSnapshots(t, s)
 
-	// The first backup, by a wrong passphrase and then by the right one.
+	// Restore the first backup, first with a wrong passphrase and then with the right one.
 	to := folders(t, 2)
 	args := []string{"restore", place, "--id", all[0].ID, "--data", to[0], "--data", to[1]}
 	if _, err := aureole(t, []string{"AUREOLE_BACKUP_PASSPHRASE=wrong"}, args...); err == nil || !strings.Contains(err.Error(), "passphrase") {

@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestChunked breaks aws-chunked bodies in every form, small ones that are kept inline and large ones.
+// TestChunked sends broken aws-chunked bodies in every streaming form, both small bodies that are stored inline and
+// large ones.
 func TestChunked(t *testing.T) {
 	u := start(t)
 	crc := func(b []byte) *wire.Field {
@@ -29,11 +30,11 @@ func TestChunked(t *testing.T) {
 		}
 	}
 
-	// Which code Amazon gives to which fault is recorded by the integration tests of versitygw (signed_streaming_payload.go,
-	// unsigned_streaming_payload_trailer.go): what is wrong with the framing is an incomplete body.
+	// The integration tests of versitygw (signed_streaming_payload.go, unsigned_streaming_payload_trailer.go) record
+	// Amazon's error code for each fault: a framing error is reported as an incomplete body.
 	cases := []struct {
 		name    string
-		forms   string // which of s(igned), t(railer signed), u(nsigned trailer)
+		forms   string // the forms to test: s(igned), t(railer signed), u(nsigned trailer)
 		tamper  func(frames [][]byte) [][]byte
 		trailer func(body []byte) *wire.Field
 		want    want
@@ -90,7 +91,7 @@ func TestChunked(t *testing.T) {
 				})
 			}
 		}
-		// Lengths that do not fit the chunks.
+		// Declared lengths that do not match the chunks.
 		for _, lie := range []int{-1, 1, 5000} {
 			t.Run(fmt.Sprintf("decoded length %+d of %d", lie, size), func(t *testing.T) {
 				r := &wire.Request{Method: "PUT", Host: u.Host(), Path: "/" + bucket + "/chunked", SHA256: wire.UnsignedTrailer}
@@ -120,7 +121,7 @@ func TestChunked(t *testing.T) {
 	}
 	u.unharmed()
 
-	// The same requests, unbroken, are good: what was refused was refused for its fault.
+	// The same requests succeed when they are not broken, so the injected faults caused the refusals.
 	for _, form := range []byte("stu") {
 		for _, size := range []int{0, 1, 1000, 400_000} {
 			t.Run(fmt.Sprintf("good %c %d", form, size), func(t *testing.T) {

@@ -29,7 +29,7 @@ func (u *suite) signedPut(key string, body []byte, headers ...wire.Field) *wire.
 	return r
 }
 
-// TestFraming breaks HTTP itself.
+// TestFraming sends requests that violate HTTP itself.
 func TestFraming(t *testing.T) {
 	u := start(t)
 	for _, size := range []int{100, 500_000} {
@@ -53,7 +53,7 @@ func TestFraming(t *testing.T) {
 			conn := u.dial(t)
 			conn.Write(r.AppendHead(nil))
 			conn.Write(r.Body[:size/2])
-			conn.SetLinger(0) // a reset
+			conn.SetLinger(0) // close with a TCP reset
 			conn.Close()
 		})
 	}
@@ -66,7 +66,7 @@ func TestFraming(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// The five bytes are a good request; the rest is a bad one.
+		// The first five bytes complete a valid request; the remaining bytes are an invalid second request.
 		if reply.Status != 200 {
 			t.Fatalf("%d %s", reply.Status, reply.Body)
 		}
@@ -82,7 +82,7 @@ func TestFraming(t *testing.T) {
 		u.ok(&wire.Request{Method: "DELETE", Path: "/" + bucket + "/long"})
 	})
 	t.Run("an early error does not spoil the next request", func(t *testing.T) {
-		// The refused body looks like a request. It must never be served as one.
+		// The body of the refused request looks like a request. The server must never execute it.
 		inner := &wire.Request{Method: "PUT", Host: u.Host(), Path: "/" + bucket + "/smuggled", Body: []byte("x")}
 		u.Signer().SignV4(inner, time.Now())
 		body := append(inner.AppendHead(nil), inner.Body...)

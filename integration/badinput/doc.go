@@ -1,4 +1,4 @@
-// Package badinput sends the server what no client should: broken framing, lying lengths and checksums, bombs, slow and
-// vanishing connections. Every case must get S3's own error, store nothing, and leave neither memory nor goroutines
-// behind. The package has no code of its own outside of tests.
+// Package badinput sends the server invalid input: broken framing, wrong lengths and checksums, bombs, and slow or
+// vanishing connections. Every case must get S3's own error, store nothing, and leak neither memory nor goroutines. The
+// package has only tests.
 package badinput

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// ends wants the server to close the connection and to answer nothing more.
+// ends checks that the server closes the connection without sending another response.
 func ends(t testing.TB, br *bufio.Reader) {
 	t.Helper()
 	if b, err := br.ReadByte(); err == nil || !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) {
@@ -20,9 +20,10 @@ func ends(t testing.TB, br *bufio.Reader) {
 	}
 }
 
-// brokenHeads sends what is no request of HTTP, or one whose framing is in doubt. Amazon answers what its front end cannot parse with 400
-// BadRequest ("An error occurred when parsing the HTTP request."); where S3 has no words for it the answer is RFC 9112's. Each has one
-// answer however the bytes arrive, and the connection ends with it.
+// brokenHeads sends data that is not an HTTP request, or requests with ambiguous framing. If Amazon's front end cannot
+// parse a request, it responds with 400 BadRequest ("An error occurred when parsing the HTTP request."). Where S3
+// defines no error, the response follows RFC 9112. Each case gets exactly one response, however the bytes arrive, and
+// the server then closes the connection.
 func (u *suite) brokenHeads() {
 	good := u.signedPut("framing", []byte("hello"))
 	head := string(good.AppendHead(nil))
@@ -44,7 +45,8 @@ func (u *suite) brokenHeads() {
 		"a list of lengths":    {with("Content-Length: 5, 6") + "hello", bad},
 		"length with a sign":   {with("Content-Length: +5") + "hello", bad},
 		"length beyond 64 bit": {with("Content-Length: 99999999999999999999999") + "hello", bad},
-		// RFC 9112, 6.1: the coding counts, and the connection must not go on. Amazon takes no bare chunks.
+		// RFC 9112, 6.1: Transfer-Encoding takes precedence, and the connection must be closed. Amazon does not accept
+		// plain chunked bodies.
 		"length and chunked":  {with("Content-Length: 5\r\nTransfer-Encoding: chunked") + "0\r\n\r\n", coding},
 		"chunked in HTTP/1.0": {strings.Replace(with("Transfer-Encoding: chunked"), "HTTP/1.1", "HTTP/1.0", 1) + "0\r\n\r\n", coding},
 		"unknown coding":      {with("Transfer-Encoding: gzip") + "hello", coding}, // RFC 9112, 6.1: 501
@@ -85,7 +87,7 @@ func (u *suite) brokenHeads() {
 							return
 						}
 						if piece < 1<<20 {
-							time.Sleep(100 * time.Microsecond) // to be read in pieces as well
+							time.Sleep(100 * time.Microsecond) // so that the server also reads the request in pieces
 						}
 					}
 					conn.CloseWrite()

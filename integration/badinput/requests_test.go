@@ -17,7 +17,7 @@ func md5Of(b []byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// TestRefused sends whole, well-framed requests whose content is wrong.
+// TestRefused sends complete, correctly framed requests with invalid content.
 func TestRefused(t *testing.T) {
 	u := start(t)
 	small, large := []byte("hello"), harness.Bytes(1, 300_000)

@@ -55,15 +55,14 @@ func (u *suite) ok(r *wire.Request) *wire.Reply {
 	return reply
 }
 
-// unharmed checks that nothing was stored, that the goroutines are those of the beginning, and that memory stayed
-// within bounds.
+// unharmed checks that nothing was stored, that no goroutines have leaked, and that memory stayed within bounds.
 func (u *suite) unharmed() {
 	u.Helper()
 	list := u.ok(&wire.Request{Method: "GET", Path: "/" + bucket})
 	if n := bytes.Count(list.Body, []byte("<Key>")); n != 0 {
 		u.Errorf("%d objects were stored: %s", n, list.Body)
 	}
-	const slack = 8 // background work of the store comes and goes
+	const slack = 8 // the store's background work varies
 	var n int
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(100 * time.Millisecond) {
 		if n = u.countGoroutines(); n <= u.goroutines+slack {
@@ -90,14 +89,14 @@ func (u *suite) unharmed() {
 type want struct {
 	status int
 	code   string
-	body   []string // what the document says besides
+	body   []string // further texts that the error document must contain
 }
 
 func refused(status int, code string, body ...string) want { return want{status, code, body} }
 
 func (w want) String() string { return fmt.Sprint(w.status, " ", w.code) }
 
-// check compares an answer.
+// check compares a response with the expected refusal.
 func (w want) check(t testing.TB, r *wire.Reply) {
 	t.Helper()
 	if r.Status != w.status || r.Code() != w.code {

@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestSlowClients holds connections open in every state a client can leave them in. The server must keep serving
-// others, give up on those that do not move, and finish those that move slowly.
+// TestSlowClients holds connections open in every state that a client can leave them in. The server must keep serving
+// other clients, close stalled connections, and finish requests that make slow progress.
 func TestSlowClients(t *testing.T) {
 	u := start(t)
 	big := harness.Bytes(9, 32<<20)
@@ -40,7 +40,7 @@ func TestSlowClients(t *testing.T) {
 		conn.Write(r.AppendHead(nil))
 		conn.Write(r.Body[:1000])
 	})
-	hold(func(conn *net.TCPConn, _ int) { // asks for 32 MiB and does not read them
+	hold(func(conn *net.TCPConn, _ int) { // requests 32 MiB and does not read the response
 		_ = conn.SetReadBuffer(4096)
 		r := &wire.Request{Method: "GET", Host: u.Host(), Path: "/" + bucket + "/big"}
 		u.Signer().SignV4(r, time.Now())
@@ -48,7 +48,7 @@ func TestSlowClients(t *testing.T) {
 	})
 
 	slow := make(chan error, 1)
-	go func() { // slow, but alive
+	go func() { // slow, but makes progress
 		body := harness.Bytes(3, 200_000)
 		r := u.signedPut("alive", body)
 		conn, err := u.Dial()
@@ -102,7 +102,7 @@ func TestSlowClients(t *testing.T) {
 	if limit := int64(250 << 20); use.RSS > limit {
 		t.Errorf("memory with %d stuck connections is %d MiB, want less than %d", len(conns), use.RSS>>20, limit>>20)
 	}
-	// Those that stopped within a header or a body are told so when their time is over, and let go.
+	// Clients that stalled within a header or a body get an error after the timeout, and are disconnected.
 	for i, conn := range conns[:2*each] {
 		_ = conn.SetDeadline(time.Now().Add(90 * time.Second))
 		br := bufio.NewReader(conn)

@@ -53,7 +53,7 @@ func TestXML(t *testing.T) {
 	for _, op := range operations {
 		for _, d := range documents {
 			if op.name == "CreateBucket" && d.name == "empty" {
-				continue // no document at all is the common way to make a bucket
+				continue // an empty body is the usual way to create a bucket
 			}
 			t.Run(op.name+" "+d.name, func(t *testing.T) {
 				body := []byte(d.doc(op.root, op.item))
@@ -102,7 +102,7 @@ func TestXML(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		// Amazon wants a digest; here the signed hash of the body is one, see docs/s3-compatibility.md.
+		// Amazon requires a digest; Aureole accepts the signed hash of the body instead. See docs/s3-compatibility.md.
 		if reply.Status != 200 {
 			t.Errorf("%d %s", reply.Status, reply.Body)
 		}
@@ -117,7 +117,8 @@ func TestXML(t *testing.T) {
 	u.unharmed()
 }
 
-// TestSubresources asks for what is not built. It must not be taken for the plain operation of the same method.
+// TestSubresources requests subresources that are not implemented. The server must not treat such a request as the
+// plain operation with the same method.
 func TestSubresources(t *testing.T) {
 	u := start(t)
 	other := "/subresources"
@@ -157,7 +158,8 @@ func TestSubresources(t *testing.T) {
 					if method == "PUT" && reply.Status < 300 {
 						t.Errorf("junk was accepted as a configuration: %d", reply.Status)
 					}
-					// Some are only for PUT; a parameter that the API does not know is ignored, as Amazon does.
+					// Some subresources exist only for PUT. Like Amazon, the server ignores a parameter that the API
+					// does not define.
 					onlyPut := strings.HasPrefix(q, "metadata") && strings.HasSuffix(q, "Table") && q != "metadataTable"
 					if method == "GET" && !onlyPut && (bytes.Contains(reply.Body, []byte("<ListBucketResult")) || string(reply.Body) == "kept") {
 						t.Errorf("answered as the plain operation: %.200s", reply.Body)

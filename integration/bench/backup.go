@@ -52,7 +52,7 @@ func runBackup(ctx context.Context, c config, server *harness.Server) error {
 	return nil
 }
 
-// besideBackup measures requests during the first backup into a new folder. Then it kills the backup.
+// besideBackup measures requests during the first backup into a new directory. Then it kills the backup.
 func besideBackup(ctx context.Context, e *env, round int) (get, put sample, err error) {
 	cmd := e.server.Command("backup", filepath.Join(e.server.Data[0], "..", fmt.Sprint("backup", round)), "--keys", "none")
 	if err := cmd.Start(); err != nil {

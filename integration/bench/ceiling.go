@@ -18,9 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// The ceiling is a server that does less than any S3 server that syncs its writes. It computes the SHA-256 of a body, writes it
-// over old blocks of one file, and shares each sync among all that wait. It checks no signature, computes no ETag and keeps no
-// keys. Its speed shows which goals this machine allows.
+// The ceiling is a server that does less than any S3 server that syncs its writes. It computes the SHA-256 of a body,
+// writes the body over old blocks of one file, and shares each sync among all waiting requests. It checks no signature,
+// computes no ETag and stores no keys. Its speed is an upper bound for the goals on the benchmark host.
 
 const (
 	ceilingFlag = "serve-ceiling"
@@ -66,7 +66,7 @@ func serveCeiling(dir string) error {
 	}
 	fmt.Println(ln.Addr())
 	return fasthttp.Serve(ln, func(c *fasthttp.RequestCtx) {
-		if len(c.PostBody()) == 0 { // the bucket
+		if len(c.PostBody()) == 0 { // the request that creates the bucket
 			return
 		}
 		if sum := sha256.Sum256(c.PostBody()); hex.EncodeToString(sum[:]) != string(c.Request.Header.Peek("X-Amz-Content-Sha256")) {

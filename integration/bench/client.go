@@ -44,7 +44,7 @@ func (c *client) close() {
 	}
 }
 
-// answer has the parts of a response that the load generator uses.
+// response has the parts of an HTTP response that the load generator uses.
 type answer struct {
 	status int
 	length int64 // of the body; -1 if it is chunked

@@ -49,7 +49,7 @@ func measureAll(ctx context.Context, c config, targets []*target) (*table, error
 					i = len(envs) - 1 - turn
 				}
 				e := envs[i]
-				unix.Sync() // otherwise a server that syncs waits for what the one before has left in the page cache
+				unix.Sync() // otherwise a server that syncs waits for the dirty pages of the previous server
 				e.round = round*len(envs) + turn
 				finish := func() error { return nil }
 				if c.pprof != "" && round == 0 && i == 0 {
@@ -133,7 +133,7 @@ func disk(ctx context.Context, e *env, t *table) error {
 	return nil
 }
 
-// settledDisk restarts the server, waits a moment for compactions, and returns the disk usage of its folders.
+// settledDisk restarts the server, waits a moment for compactions, and returns the disk usage of its directories.
 func (e *env) settledDisk(ctx context.Context) (int64, error) {
 	e.close()
 	stop, cancel := context.WithTimeout(ctx, 60*time.Second)

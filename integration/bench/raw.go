@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// rawDisk prints what the disk of a folder does without a server. No server that syncs its writes can be much faster.
+// rawDisk prints the speed of a directory's disk without a server. No server that syncs its writes can be much faster.
 func rawDisk(dir string) error {
 	f, err := os.CreateTemp(dir, "raw")
 	if err != nil {
@@ -19,7 +19,7 @@ func rawDisk(dir string) error {
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	// rate appends pieces for two seconds, and returns how many it has synced in a second.
+	// rate appends pieces for two seconds, and returns how many it has synced per second.
 	rate := func(size int) float64 {
 		piece, start, n := harness.Bytes(1, size), time.Now(), 0
 		for ; err == nil && time.Since(start) < 2*time.Second; n++ {

@@ -72,7 +72,7 @@ func (e *env) fill(ctx context.Context, prefix string, size, count int) error {
 	return nil
 }
 
-// keyOf returns the n-th key of a set. The keys are distributed over 100 folders, as in real buckets.
+// keyOf returns the n-th key of a set. The keys are distributed over 100 prefixes, as in real buckets.
 func keyOf(prefix string, n int) string {
 	return fmt.Sprintf("%s/%02d/%08d", prefix, n%100, n)
 }

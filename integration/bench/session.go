@@ -7,8 +7,9 @@ import (
 	"net/url"
 )
 
-// sessionTarget returns the server of t as a session of a role with ten policies sees it. Both use the same bucket and read
-// the same objects: the cost of a read depends on the level of the store that holds the object.
+// sessionTarget returns a target that calls the server of t with the session of a role that has ten policies. Both
+// targets use the same bucket and read the same objects, because the cost of a read depends on the level of the store
+// that holds the object.
 func sessionTarget(t target) (_ *target, err error) {
 	var account string
 	// call calls an action. If it returns credentials, the following requests use them.

@@ -13,9 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestAWSCLIControl tags a bucket through S3 Control. The CLI puts the account before the endpoint's host name, which then has to be
-// resolved: by a file of hosts of its own here, as *.localhost is by systemd-resolved. (The CLI of Debian 12 is too old to know these
-// commands.)
+// TestAWSCLIControl tags a bucket through S3 Control. The CLI prefixes the endpoint's host name with the account ID,
+// and that name must resolve. The test uses a hosts file of its own; elsewhere systemd-resolved resolves *.localhost.
+// (The CLI of Debian 12 is too old to have these commands.)
 func TestAWSCLIControl(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		const account = "123456789012"

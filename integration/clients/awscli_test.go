@@ -18,7 +18,7 @@ import (
 // wholeTree makes the CLI test copy all of Go's source instead of a part of it.
 var wholeTree = flag.Bool("clients.tree", false, "sync Go's whole source tree (15,000 files) with the AWS CLI")
 
-// sourceTree is the tree that sync tests copy there and back.
+// sourceTree returns the directory tree that the sync tests upload and download.
 func sourceTree(t *testing.T) string {
 	src := harness.GoSource(t)
 	if *wholeTree {
@@ -36,7 +36,7 @@ func TestAWSCLI(t *testing.T) {
 }
 
 func awsCLI(t *testing.T, s *harness.Server, path string, v1 bool) {
-	// Options that Debian's version of the second CLI does not know from the environment are given as arguments.
+	// Debian's version of the CLI v2 does not read these options from the environment, so they are passed as arguments.
 	aws := func(args ...string) string {
 		t.Helper()
 		base := []string{"--endpoint-url", s.Endpoint}
@@ -68,7 +68,7 @@ func awsCLI(t *testing.T, s *harness.Server, path string, v1 bool) {
 		t.Errorf("cp from a pipe: %q", out)
 	}
 
-	if s.CAFile == "" { // what the transport does not change is tested once
+	if s.CAFile == "" { // cases that do not depend on the transport run only once
 		awsCLIDetails(t, s, aws, b, file, body, v1)
 	}
 

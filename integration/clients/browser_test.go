@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// seen is what a script may see of an answer from another origin.
+// seen is the part of a cross-origin response that a script may read.
 type seen struct {
 	Status int
 	Body   string
@@ -44,8 +44,8 @@ type fetchArgs struct {
 	Size    *int              `json:"size,omitempty"`
 }
 
-// TestBrowser is what web applications do: pages of another origin upload by presigned requests, as far as the bucket's CORS
-// rules let them, and by forms.
+// TestBrowser does what web applications do: a page of another origin uploads with presigned requests, as far as the
+// bucket's CORS rules allow, and with forms.
 func TestBrowser(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		page := openChromium(t, s)
@@ -84,7 +84,7 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 		if got.Status != 206 || got.Body != "aaaaaaaaaa" || got.Range != fmt.Sprintf("bytes 10-19/%d", size) {
 			t.Errorf("%s: GET = %+v", style, got)
 		}
-		// A script reads errors as well.
+		// A script can read error responses too.
 		page.run(fetchIt, fetchArgs{put.URL + "0", "PUT", headers, &size}, &got)
 		if got.Status != 403 || !strings.Contains(got.Body, "<Code>SignatureDoesNotMatch</Code>") {
 			t.Errorf("%s: PUT with another signature = %+v", style, got)
@@ -103,7 +103,7 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 		t.Errorf("with a method that is not allowed: %q", said)
 	}
 	wantBytes(t, key, get(t, c, b, key), data)
-	// Between sites that trust each other nothing is asked: a page may show what it may not read.
+	// A request without CORS needs no permission: a page may display what its scripts may not read.
 	var shown bool
 	page.run(`const r = await fetch(args, {mode: "no-cors"}); return r.type === "opaque"`, testutil.MustGet(
 		p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key}))(t).URL, &shown)
@@ -112,7 +112,7 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 	}
 }
 
-// browserParts uploads parts whose ETags the page collects, as Uppy and its like do.
+// browserParts uploads parts whose ETags the page collects, as Uppy and similar libraries do.
 func browserParts(t *testing.T, page *chromium, c *s3.Client, b string) {
 	ctx, key := t.Context(), "parts"
 	p := s3.NewPresignClient(c)
@@ -133,7 +133,7 @@ func browserParts(t *testing.T, page *chromium, c *s3.Client, b string) {
 	wantBytes(t, key, get(t, c, b, key), slicesOf([]byte("a"), 5*mib, []byte("b"), 5*mib, []byte("c"), 10))
 }
 
-// slicesOf repeats and joins: a piece, how often, and so on.
+// slicesOf concatenates repeated pieces. Its arguments are pairs of a piece and a count.
 func slicesOf(pairs ...any) (all []byte) {
 	for i := 0; i < len(pairs); i += 2 {
 		all = append(all, bytes.Repeat(pairs[i].([]byte), pairs[i+1].(int))...)
@@ -142,7 +142,8 @@ func slicesOf(pairs ...any) (all []byte) {
 }
 
 func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, b string) {
-	// Of the SDKs for Go only a policy for one whole key comes; a name that the user chooses needs one for a prefix.
+	// The Go SDKs create only policies for one exact key. A file name that the user chooses needs a policy for a
+	// prefix.
 	signer := &wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
 	form := func(extra map[string]string) map[string]any {
 		t.Helper()
@@ -162,7 +163,7 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 		return map[string]any{"url": s.Endpoint + "/" + b, "fields": fields}
 	}
 
-	// As a page without scripts does it: the browser itself goes to the bucket and comes back.
+	// Submit as a page without scripts does: the browser navigates to the bucket and is redirected back.
 	landing := page.origin + "/landed?from=form"
 	page.run(`window.leaving = true;
 		const form = document.createElement("form");
@@ -189,7 +190,7 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 	if key = q.Get("key"); link.Path != "/landed" || q.Get("from") != "form" || q.Get("bucket") != b || q.Get("etag") != `"`+hexMD5([]byte("what was chosen"))+`"` {
 		t.Errorf("the form led to %s", at)
 	}
-	// HTML has browsers write a quote in a file name as %22, and nobody undoes it.
+	// HTML requires browsers to encode a quote in a file name as %22, and no server decodes it.
 	if key != "form/my %22phöto%22.txt" {
 		t.Errorf("the key is %q", key)
 	}
@@ -223,7 +224,7 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 	absent(t, c, b, "form/large.txt")
 }
 
-// browserOtherOrigin is the same page at an origin that no rule names.
+// browserOtherOrigin loads the same page from an origin that no CORS rule names.
 func browserOtherOrigin(t *testing.T, page *chromium, c *s3.Client, b string) {
 	page.open(page.other + "/elsewhere")
 	p := s3.NewPresignClient(c)
@@ -238,7 +239,7 @@ func browserOtherOrigin(t *testing.T, page *chromium, c *s3.Client, b string) {
 	if said := page.try(fetchIt, fetchArgs{link, "GET", nil, nil}, nil); !strings.Contains(said, "Failed to fetch") {
 		t.Errorf("GET from an origin that is not allowed: %q", said)
 	}
-	// It is let in when a rule is made for everybody.
+	// The origin gets access once a rule allows every origin.
 	testutil.MustGet(c.PutBucketCors(t.Context(), &s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
 		CORSRules: []types.CORSRule{{AllowedOrigins: []string{"*"}, AllowedMethods: []string{"GET"}}}}}))(t)
 	var got seen
@@ -248,7 +249,8 @@ func browserOtherOrigin(t *testing.T, page *chromium, c *s3.Client, b string) {
 	}
 }
 
-// TestBrowserWebsite shows a bucket's website: a document with its style, script and picture, an error document, a redirect.
+// TestBrowserWebsite displays a bucket's website: a document with its style sheet, script and image, an error document,
+// and a redirect.
 func TestBrowserWebsite(t *testing.T) {
 	s := harness.Start(t, harness.Options{Args: []string{"--website-domain", "web.localhost"}})
 	page := openChromium(t, s)

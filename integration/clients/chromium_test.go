@@ -22,8 +22,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// driver is the page that Chromium shows at every address of our origins: it asks for scripts, runs them and reports what they
-// returned. A script that is about to leave the page sets "leaving"; the page that comes next goes on asking.
+// driver is the page that Chromium shows at every address of the test's origins. The page polls for scripts, runs them
+// and reports their results. A script that is about to navigate sets "leaving"; the next page continues polling.
 const driver = `<!doctype html><meta charset="utf-8"><title>driver</title><body><script>
 (async () => {
 	while (!window.leaving) {
@@ -40,10 +40,10 @@ const driver = `<!doctype html><meta charset="utf-8"><title>driver</title><body>
 })();
 </script>`
 
-// chromium is a headless Chromium with one page of ours open.
+// chromium is a headless Chromium that has the driver page open.
 type chromium struct {
 	t       testing.TB
-	origin  string // of the page at first
+	origin  string // the page's initial origin
 	other   string // another origin with the same page
 	scripts chan string
 	results chan verdict
@@ -54,8 +54,8 @@ type verdict struct {
 	Error string          `json:"error"`
 }
 
-// openChromium starts it for the time of a test. It trusts the certificate of the server, and knows only names that are
-// its own machine's.
+// openChromium starts Chromium until the test ends. The browser trusts the server's certificate and resolves only local
+// names.
 func openChromium(t testing.TB, s *harness.Server) *chromium {
 	t.Helper()
 	c := &chromium{t: t, scripts: make(chan string), results: make(chan verdict)}
@@ -66,7 +66,7 @@ func openChromium(t testing.TB, s *harness.Server) *chromium {
 			select {
 			case script := <-c.scripts:
 				_, _ = io.WriteString(w, script)
-			case <-time.After(60 * time.Second): // the page may be gone without our being told
+			case <-time.After(60 * time.Second): // the page may have closed without notice
 				w.WriteHeader(http.StatusNoContent)
 			case <-r.Context().Done():
 			case <-ended:
@@ -104,7 +104,7 @@ func openChromium(t testing.TB, s *harness.Server) *chromium {
 	cmd := exec.Command(harness.Tool(t, "chromium-headless-shell"), append(args, c.origin+"/start")...)
 	cmd.Env = []string{"HOME=" + dir, "PATH=" + os.Getenv("PATH"), "LANG=C.UTF-8"}
 	cmd.Stdout, cmd.Stderr = log, log
-	// A group of its own: the renderers end with it.
+	// Chromium gets its own process group, so that its renderers are killed with it.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -121,14 +121,14 @@ func openChromium(t testing.TB, s *harness.Server) *chromium {
 	return c
 }
 
-// in is the same browser for a subtest.
+// in returns the same browser for use in a subtest.
 func (c *chromium) in(t testing.TB) *chromium {
 	sub := *c
 	sub.t = t
 	return &sub
 }
 
-// publicKeyHash is the server's public key as Chromium's option wants it.
+// publicKeyHash returns the hash of the server's public key in the format of Chromium's option.
 func publicKeyHash(t testing.TB, s *harness.Server) string {
 	t.Helper()
 	conn, err := tls.Dial("tcp", s.Host, &tls.Config{InsecureSkipVerify: true})
@@ -140,7 +140,8 @@ func publicKeyHash(t testing.TB, s *harness.Server) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// try runs the body of an async function in the page, with args as the constant "args", and fills in what it returns.
+// try runs the body of an async function in the page, with args as the constant "args", and decodes the result into
+// out.
 func (c *chromium) try(script string, args, out any) string {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
@@ -168,7 +169,7 @@ func (c *chromium) try(script string, args, out any) string {
 	return ""
 }
 
-// run is try for scripts that must not throw.
+// run is like try, for scripts that must not throw.
 func (c *chromium) run(script string, args, out any) {
 	c.t.Helper()
 	if err := c.try(script, args, out); err != "" {
@@ -176,7 +177,7 @@ func (c *chromium) run(script string, args, out any) {
 	}
 }
 
-// open goes to an address that shows the driver again.
+// open navigates to an address that serves the driver page.
 func (c *chromium) open(address string) {
 	c.t.Helper()
 	c.run(`window.leaving = true; setTimeout(() => location.href = args)`, address, nil)

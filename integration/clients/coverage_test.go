@@ -14,19 +14,20 @@ import (
 	"testing"
 )
 
-// covered is what coverage.json declares of an operation: by which test it is seen to succeed and to be denied, and to answer each error
-// that the API reference, the service model or the list of error codes has for it. "" is a step of features.json or refusals.json, or for denials the
-// matrix of TestOperationsRefused; "never: …" says why an error cannot happen here.
+// covered is the entry of an operation in coverage.json. It names the tests in which the operation succeeds, is denied,
+// and returns each error that the API reference, the service model or the list of error codes documents. "" means a
+// step of features.json or refusals.json, or for denials the matrix of TestOperationsRefused. "never: …" explains why
+// an error cannot occur in Aureole.
 type covered struct {
 	Success  string            `json:"success"`
-	Response string            `json:"response"` // where there is no success: the error that everybody who may ask is answered
+	Response string            `json:"response"` // for an operation that cannot succeed: the error that every authorized caller gets
 	Denied   string            `json:"denied"`
 	Denial   string            `json:"denial"` // the error of denials, if it is not AccessDenied
 	Errors   map[string]string `json:"errors"`
 }
 
-// TestCoverage holds coverage.json against the table of operations and against what the tests do: an operation without a line, a line
-// without an operation, and a claim that no test bears out are failures.
+// TestCoverage compares coverage.json with the table of operations and with the tests. It fails for an operation
+// without an entry, an entry without an operation, and a claim that no test supports.
 func TestCoverage(t *testing.T) {
 	var declared map[string]covered
 	readJSON(t, "coverage.json", &declared)
@@ -97,7 +98,8 @@ func readJSON(t *testing.T, file string, into any) {
 	}
 }
 
-// stepsDone tells which operations features.json carries out for the owner, and with which errors it has them refused.
+// stepsDone returns the operations that succeed for the owner in features.json, and the errors with which its steps
+// expect each operation to fail.
 func stepsDone(t *testing.T) (done map[string]bool, failed map[string]map[string]bool) {
 	t.Helper()
 	done, failed = map[string]bool{}, map[string]map[string]bool{}
@@ -122,7 +124,7 @@ func stepsDone(t *testing.T) (done map[string]bool, failed map[string]map[string
 	return done, failed
 }
 
-// sourcesOfTests are the texts of the tests in some folders, by their names.
+// sourcesOfTests returns the source code of the tests in dirs, by test name.
 func sourcesOfTests(t *testing.T, dirs ...string) map[string]string {
 	t.Helper()
 	texts := map[string]string{}

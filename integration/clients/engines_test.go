@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestDataEngines drives the clients under data engines, written in C++ and Rust.
+// TestDataEngines runs the C++ and Rust clients that data engines are built on.
 func TestDataEngines(t *testing.T) {
 	s := harness.ForClients(t, false)
 	runCases(t, harness.Command{Path: harness.Tool(t, "python-long"), Args: []string{"python/engines.py"}, Env: s.AWSEnv()})

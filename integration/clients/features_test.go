@@ -11,14 +11,19 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestFeatures goes through features.json, and through refusals.json where most has to be refused, with boto3 and with the SDK for JavaScript, both current. Their operations and fields have
-// the same names, since one model of the service makes them; what they send and take in is each one's own code. A step of the table
-// names an operation, what goes in, and what has to come out: of the answer only what is named, "*" for anything, "~" before an
-// expression, null for nothing; or the error. Buckets, and what earlier steps saved, are put in for $names. A step is "only" for one
-// of them where the other lacks something: the paginators of boto3 are more, and the one of JavaScript for parts has no end at Amazon
-// either (aws/aws-sdk-go-v2 issue 1140 tells why); only JavaScript encodes the customer's key on all operations.
+// TestFeatures runs the steps of features.json and of refusals.json, in which most steps must fail, with current
+// versions of boto3 and of the JavaScript SDK. Both SDKs are generated from one service model, so their operations and
+// fields have the same names, but each has its own serialization code.
+//
+// A step names an operation, its input, and either the expected error or the expected output. Only the named output
+// fields are compared: "*" matches anything, "~" starts a regular expression, and null means absent. $names are
+// replaced by bucket names and by values that earlier steps saved.
+//
+// A step has "only" if one SDK lacks something. boto3 has more paginators; the JavaScript paginator for parts never
+// ends, even against Amazon (see aws/aws-sdk-go-v2 issue 1140); and only JavaScript encodes the customer's key in all
+// operations.
 func TestFeatures(t *testing.T) {
-	s := harness.Start(t, harness.Options{TLS: true}) // keys of customers want TLS
+	s := harness.Start(t, harness.Options{TLS: true}) // SSE-C requires TLS
 	var key struct{ ARN string }
 	if err := json.Unmarshal([]byte(testutil.MustGet(s.CLI("admin", "kms", "create-key", "--alias", "features"))(t)), &key); err != nil {
 		t.Fatal(err)

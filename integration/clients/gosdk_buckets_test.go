@@ -124,7 +124,7 @@ func TestGoSDKBuckets(t *testing.T) {
 	t.Run("again", func(t *testing.T) {
 		b := newBucket(t, c)
 		put(t, c, b, "stays", []byte("here"))
-		// Amazon answers 200 to the owner in us-east-1, where this server is, and 409 elsewhere.
+		// Amazon responds to the owner with 200 in us-east-1, this server's region, and with 409 elsewhere.
 		testutil.MustGet(c.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &b}))(t)
 		wantBytes(t, "object after a second CreateBucket", get(t, c, b, "stays"), []byte("here"))
 	})

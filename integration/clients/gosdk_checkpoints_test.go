@@ -18,9 +18,10 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestCheckpoints is how backup programs for virtual machines (Veeam and its like) keep immutable copies: the bucket is checked first,
-// blocks and a checkpoint that names them are written under a lock, each later run extends the locks of what it still needs, and what
-// no checkpoint needs any more is deleted by version once its lock has ended, and not before.
+// TestCheckpoints keeps immutable backups as backup programs for VMs, such as Veeam, do. The program first checks the
+// bucket. It then writes blocks, and a checkpoint that lists them, under an object lock. Each later run extends the
+// locks of the blocks that it still needs. A block that no checkpoint needs is deleted by version, which succeeds only
+// after its lock has expired.
 func TestCheckpoints(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		c, ctx := goClient(t, s), t.Context()
@@ -32,7 +33,7 @@ func TestCheckpoints(t *testing.T) {
 		if l := testutil.MustGet(c.GetObjectLockConfiguration(ctx, &s3.GetObjectLockConfigurationInput{Bucket: &b}))(t).ObjectLockConfiguration; l.ObjectLockEnabled != "Enabled" || l.Rule != nil {
 			t.Fatalf("the lock is %+v", l)
 		}
-		// until is a while from now, as dates of locks are: in whole seconds.
+		// until returns the time d from now in whole seconds, the precision of retention dates.
 		until := func(d time.Duration) *time.Time {
 			return aws.Time(time.Now().Add(d + time.Second).UTC().Truncate(time.Second))
 		}
@@ -43,7 +44,7 @@ func TestCheckpoints(t *testing.T) {
 				ObjectLockMode: "COMPLIANCE", ObjectLockRetainUntilDate: end}))(t)
 			return types.ObjectIdentifier{Key: &key, VersionId: out.VersionId}
 		}
-		// drop deletes versions, and says how many are gone; every other one has to be refused for its lock.
+		// drop deletes versions and returns how many were deleted. All others must be refused because they are locked.
 		drop := func(versions ...types.ObjectIdentifier) int {
 			t.Helper()
 			out := testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b, Delete: &types.Delete{Objects: versions}}))(t)
@@ -58,13 +59,13 @@ func TestCheckpoints(t *testing.T) {
 			return len(out.Deleted)
 		}
 
-		short := until(6 * time.Second) // all that is locked until then has to be written before
+		short := until(6 * time.Second) // every object with this retention date must be written before the date
 		var blocks []types.ObjectIdentifier
 		for i := range 6 {
 			blocks = append(blocks, write(fmt.Sprintf("blocks/%d", i), harness.Bytes(uint64(i), 100_000), short))
 		}
 		first := write("checkpoints/1", []byte("0 1 2 3 4 5"), short)
-		// The second run needs half of them.
+		// The second run still needs half of the blocks.
 		for _, block := range blocks[3:] {
 			testutil.MustGet(c.PutObjectRetention(ctx, &s3.PutObjectRetentionInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId,
 				Retention: &types.ObjectLockRetention{Mode: "COMPLIANCE", RetainUntilDate: until(time.Hour)}}))(t)

@@ -58,7 +58,7 @@ var checksumCases = []checksumCase{
 
 func (cc checksumCase) base64(b []byte) string { return base64.StdEncoding.EncodeToString(cc.sum(b)) }
 
-// setPut gives the value itself in the field of its algorithm.
+// setPut sets a precomputed checksum in the field of its algorithm.
 func (cc checksumCase) setPut(in *s3.PutObjectInput, v string) {
 	*map[types.ChecksumAlgorithm]**string{
 		"CRC32": &in.ChecksumCRC32, "CRC32C": &in.ChecksumCRC32C, "CRC64NVME": &in.ChecksumCRC64NVME, "SHA1": &in.ChecksumSHA1,
@@ -102,7 +102,7 @@ func TestGoSDKChecksums(t *testing.T) {
 						t.Errorf("HeadObject says %q %s, want %q FULL_OBJECT", got, h.ChecksumType, want)
 					}
 					out := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, ChecksumMode: types.ChecksumModeEnabled}))(t)
-					wantBytes(t, key, readAll(t, out.Body), body) // the SDK verifies what it knows while reading
+					wantBytes(t, key, readAll(t, out.Body), body) // while reading, the SDK verifies the algorithms that it supports
 					part := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=1-5"), ChecksumMode: types.ChecksumModeEnabled}))(t)
 					wantBytes(t, "range", readAll(t, part.Body), body[1:6])
 				})

@@ -139,7 +139,7 @@ func TestGoSDKConditions(t *testing.T) {
 		wantCode(t, complete(func(in *s3.CompleteMultipartUploadInput) { in.IfMatch = aws.String(`"0"`) }), "PreconditionFailed", 412)
 	})
 
-	// The promise that locks are built on: of many who create a key, exactly one succeeds.
+	// Locks rely on this guarantee: when many clients create the same key, exactly one succeeds.
 	t.Run("one winner", func(t *testing.T) {
 		for round := range 10 {
 			key := fmt.Sprint("lock/", round)

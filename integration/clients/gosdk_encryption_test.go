@@ -23,7 +23,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// customerKey is a key of SSE-C as the SDK wants it: raw, and its MD5 in base64.
+// customerKey returns an SSE-C key in the SDK's format: the raw key, and its MD5 in base64.
 func customerKey(seed uint64) (alg, key, sum *string) {
 	k := harness.Bytes(seed, 32)
 	digest := md5.Sum(k)
@@ -67,7 +67,7 @@ func TestGoSDKEncryption(t *testing.T) {
 		if cp.ServerSideEncryption != "" {
 			t.Errorf("the copy says %q", cp.ServerSideEncryption)
 		}
-		// Onto itself, since the encryption changes.
+		// Copying an object onto itself is allowed here, because the encryption changes.
 		cp = testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &key, CopySource: aws.String(b + "/" + key),
 			ServerSideEncryption: types.ServerSideEncryptionAwsKms}))(t)
 		if cp.ServerSideEncryption != "aws:kms" {
@@ -168,7 +168,7 @@ func TestGoSDKEncryption(t *testing.T) {
 		copied := testutil.MustGet(c.UploadPartCopy(ctx, &s3.UploadPartCopyInput{Bucket: &b, Key: &key, UploadId: up.UploadId, PartNumber: &n,
 			CopySource: aws.String(b + "/customer"), CopySourceSSECustomerAlgorithm: alg, CopySourceSSECustomerKey: k, CopySourceSSECustomerKeyMD5: sum,
 			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum, CopySourceRange: aws.String("bytes=1-70000")}))(t)
-		// The second part is the last that may be small.
+		// The second part is the last part, so it may be small.
 		parts = append(parts[:1], types.CompletedPart{PartNumber: &n, ETag: copied.CopyPartResult.ETag})
 		testutil.MustGet(c.CompleteMultipartUpload(ctx, &s3.CompleteMultipartUploadInput{Bucket: &b, Key: &key, UploadId: up.UploadId,
 			MultipartUpload: &types.CompletedMultipartUpload{Parts: parts}}))(t)
@@ -201,7 +201,8 @@ func TestGoSDKEncryption(t *testing.T) {
 	})
 }
 
-// TestEncryptionByDefault: with the setting, what Amazon does: every object is encrypted and every bucket says so.
+// TestEncryptionByDefault checks that the setting gives Amazon's behaviour: every object is encrypted, and every bucket
+// reports default encryption.
 func TestEncryptionByDefault(t *testing.T) {
 	s := harness.Start(t, harness.Options{Args: []string{"--default-encryption", "AES256", "--sse-c-tls-only"}})
 	c := goClient(t, s)
@@ -218,13 +219,14 @@ func TestEncryptionByDefault(t *testing.T) {
 	wantCode(t, err, "InvalidRequest", 400)
 }
 
-// filesBelow is everything in the data folders of a server and in its log, but for the file that is there to hold a secret.
+// filesBelow returns the content of a server's data directories and log, except the credentials file, whose purpose is
+// to hold a secret.
 func filesBelow(t *testing.T, s *harness.Server) []byte {
 	t.Helper()
 	all := testutil.MustGet(os.ReadFile(s.LogFile))(t)
 	for _, dir := range s.Data {
 		err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
-			if err != nil || !d.Type().IsRegular() || d.Name() == "credentials" { // the root's, for "aureole env"
+			if err != nil || !d.Type().IsRegular() || d.Name() == "credentials" { // the root user's keys, for "aureole env"
 				return err
 			}
 			data, err := os.ReadFile(path)
@@ -238,9 +240,10 @@ func filesBelow(t *testing.T, s *harness.Server) []byte {
 	return all
 }
 
-// TestEncryptedAtRest searches the data folder and the log of a server for what was stored encrypted, and for keys and secrets: right
-// after a crash, when the store's log still has it all, and after everything was rewritten by compaction. (The server's own keys,
-// which no client knows, are searched for by TestFilesContainNoPlaintextOrKeys in core/object.)
+// TestEncryptedAtRest searches a server's data directory and log for the plaintext of encrypted objects, and for keys
+// and secrets. It searches right after a crash, when the store's write-ahead log still has all writes, and again after
+// compaction has rewritten everything. (TestFilesContainNoPlaintextOrKeys in core/object searches for the server's own
+// keys, which no client knows.)
 func TestEncryptedAtRest(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 2, Args: []string{"--log-level", "debug", "--access-log", "all"}})
 	c := goClient(t, s)
@@ -253,12 +256,12 @@ func TestEncryptedAtRest(t *testing.T) {
 	testutil.MustGet(s.CLI("admin", "target", "put", "hook", "--kind", "webhook", "--url", "http://127.0.0.1:1/", "--secret", "token-of-the-webhook"))(t)
 	type stored struct {
 		key    string
-		secret []byte // random, so that no compression of the store's hides it
+		secret []byte // random, so that the store's compression cannot hide it
 		plain  bool
 		sseC   bool
 	}
 	var all, parts []stored
-	for i, size := range []int{0, 8_000, 300_000} { // in the record, in a row, in blobs
+	for i, size := range []int{0, 8_000, 300_000} { // stored in the object's record, in a separate row, and in blobs
 		for j, how := range []s3.PutObjectInput{{}, {ServerSideEncryption: "AES256"}, {ServerSideEncryption: "aws:kms"}, {ServerSideEncryption: "aws:kms:dsse"},
 			{SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}} {
 			o := stored{fmt.Sprint(i, "-", j), harness.Bytes(uint64(1000+10*i+j), 64), j == 0, j == 4}
@@ -267,7 +270,7 @@ func TestEncryptedAtRest(t *testing.T) {
 			testutil.MustGet(c.PutObject(ctx, &how))(t)
 			all = append(all, o)
 
-			// A part of an upload that is left as it is.
+			// A part of an upload that is never completed.
 			o = stored{o.key + "-part", harness.Bytes(uint64(2000+10*i+j), 64), j == 0, j == 4}
 			up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &o.key,
 				ServerSideEncryption: how.ServerSideEncryption, SSECustomerAlgorithm: how.SSECustomerAlgorithm, SSECustomerKey: how.SSECustomerKey, SSECustomerKeyMD5: how.SSECustomerKeyMD5}))(t)
@@ -314,7 +317,7 @@ func TestEncryptedAtRest(t *testing.T) {
 		t.Fatal(err)
 	}
 	read("after the rotation and a crash")
-	// Half of what lies in the segments goes, so that they are written anew.
+	// Delete half of the data in the segments, so that compaction rewrites them.
 	for i := range 60 {
 		put(t, c, b, fmt.Sprint("filler-", i), harness.Bytes(uint64(5000+i), 400_000))
 	}

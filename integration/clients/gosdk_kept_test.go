@@ -21,8 +21,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestEverythingIsKept writes objects with all that can be said about one, in every way there is, into buckets with and without
-// versions and locks, and reads it back.
+// TestEverythingIsKept writes objects with every attribute, by every kind of upload, to buckets with and without
+// versioning and object lock, and reads the attributes back.
 func TestEverythingIsKept(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
@@ -78,7 +78,7 @@ func TestEverythingIsKept(t *testing.T) {
 			key := strings.ReplaceAll(way, " ", "-")
 			write(key)
 			checkKept(t, c, fmt.Sprintf("%s, locked %t", way, locked), &in, key, data, way != "form")
-			// A copy takes metadata and tags along, and nothing else.
+			// A copy inherits the metadata and tags, and no other attribute.
 			testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/" + key)}))(t)
 			copied := testutil.MustGet(c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("copy")}))(t)
 			if !maps.Equal(copied.Metadata, metadata) || aws.ToString(copied.ContentType) != "text/x" || aws.ToString(copied.CacheControl) != "max-age=5" || aws.ToInt32(copied.TagCount) != 2 || copied.StorageClass != "" ||
@@ -89,7 +89,7 @@ func TestEverythingIsKept(t *testing.T) {
 	}
 }
 
-// checkKept compares what is stored with what was asked for.
+// checkKept compares the stored object with the request.
 func checkKept(t *testing.T, c *s3.Client, what string, in *s3.PutObjectInput, key string, data []byte, sum bool) {
 	t.Helper()
 	ctx := t.Context()

@@ -18,8 +18,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestLifecycleRuns lets days of two seconds pass over buckets with and without versions, with a crash on the first of them, and looks
-// at what is left.
+// TestLifecycleRuns applies lifecycle rules, with days that last two seconds, to buckets with and without versioning.
+// It kills the server on the first day, and checks which objects remain.
 func TestLifecycleRuns(t *testing.T) {
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_LIFECYCLE_DAY=2s"}})
 	c, ctx := goClient(t, s), t.Context()
@@ -53,7 +53,7 @@ func TestLifecycleRuns(t *testing.T) {
 			testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: &key}))(t)
 		}
 	}
-	// With versions: one that is replaced, one that is replaced and locked, and a marker that is all that is left of a key.
+	// With versioning: a replaced version, a replaced and locked version, and a key that has only a delete marker.
 	put(t, c, locked, "old/1", []byte("new"))
 	testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &locked, Key: aws.String("old/locked"), Body: bytes.NewReader(harness.Bytes(1, 5)),
 		ObjectLockMode: "COMPLIANCE", ObjectLockRetainUntilDate: aws.Time(time.Now().Add(time.Hour))}))(t)
@@ -69,7 +69,7 @@ func TestLifecycleRuns(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	// state is what is left of a bucket, one line for each version, marker and upload.
+	// state lists the content of a bucket, one line for each version, delete marker and upload.
 	state := func(b string) (lines []string) {
 		t.Helper()
 		l := testutil.MustGet(c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &b}))(t)
@@ -112,7 +112,7 @@ func TestLifecycleRuns(t *testing.T) {
 	wantCode(t, err, "InvalidObjectState", 403)
 }
 
-// TestLifecycleIsLogged has rules do all that they can in buckets that log, and reads the records of it.
+// TestLifecycleIsLogged triggers every lifecycle action in buckets with access logging, and checks the log records.
 func TestLifecycleIsLogged(t *testing.T) {
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_LIFECYCLE_DAY=1s"}})
 	c, ctx := goClient(t, s), t.Context()
@@ -147,7 +147,8 @@ func TestLifecycleIsLogged(t *testing.T) {
 			BucketLoggingStatus: &types.BucketLoggingStatus{LoggingEnabled: &types.LoggingEnabled{TargetBucket: &logs, TargetPrefix: aws.String("")}}}))(t)
 		testutil.MustGet(c.PutBucketLifecycleConfiguration(ctx, &s3.PutBucketLifecycleConfigurationInput{Bucket: &b, LifecycleConfiguration: rules}))(t)
 	}
-	// The object becomes noncurrent behind a delete marker, ends, and then the marker that hides nothing ends as well.
+	// The object becomes noncurrent behind a delete marker and expires. Then the delete marker, which hides no version,
+	// expires too.
 	for deadline := time.Now().Add(60 * time.Second); ; time.Sleep(200 * time.Millisecond) {
 		l := testutil.MustGet(c.ListObjectVersions(ctx, &s3.ListObjectVersionsInput{Bucket: &versioned}))(t)
 		u := testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &versioned}))(t)
@@ -164,7 +165,7 @@ func TestLifecycleIsLogged(t *testing.T) {
 			t.Fatalf("the rules did not end: %+v", l)
 		}
 	}
-	testutil.MustGet(struct{}{}, s.RestartAll(ctx))(t) // a server that stops delivers its logs
+	testutil.MustGet(struct{}{}, s.RestartAll(ctx))(t) // a server delivers its access logs when it stops
 	line := regexp.MustCompile(`(?m)^[0-9a-f]{64} (\S+) \[\S+ \+0000\] - AmazonS3 [0-9A-F]{16} (S3\.\S+) (\S+) "-" - - - (\S+) - - "-" "-" (\S+) \S+ - - - - - - -$`)
 	var got []string
 	markers := map[string]string{}
@@ -179,7 +180,7 @@ func TestLifecycleIsLogged(t *testing.T) {
 	if len(markers) != 1 {
 		t.Errorf("markers %q", markers)
 	}
-	for end, size := range markers { // each has a record of its begin and its end
+	for end, size := range markers { // each marker has one record of its creation and one of its deletion
 		want = append(want, end, strings.Replace(end, "S3.EXPIRE.OBJECT", "S3.CREATE.DELETEMARKER", 1))
 		if size != "-" || strings.HasSuffix(end, " -") || !strings.HasPrefix(end, versioned) {
 			t.Errorf("marker %q of size %s", end, size)

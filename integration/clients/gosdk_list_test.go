@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// modelList is what a listing must give: entries and common prefixes in byte order.
+// modelList returns the expected listing: keys and common prefixes in byte order.
 func modelList(keys []string, prefix, delimiter, after string) []string {
 	var out []string
 	for _, k := range keys {

@@ -24,9 +24,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// operations are inputs that would be carried out for the owner of the bucket, one for each operation on buckets and objects that is
-// built. Bucket, and a key where none is here, are put in. What makes no sense without somebody else's service, and what is not built,
-// is named in notAsked.
+// operations returns one input for each implemented operation on buckets and objects. Each input would succeed for the
+// bucket's owner. The caller fills in the bucket, and the key where it is missing. notAsked lists the operations that
+// need another service or are not implemented.
 func operations(source, upload string) []any {
 	id, prefix, until := aws.String("id"), aws.String("p"), aws.Time(time.Now().Add(time.Hour))
 	tags := []types.Tag{{Key: aws.String("a"), Value: aws.String("b")}}
@@ -97,10 +97,10 @@ var notAsked = strings.Fields(`CreateBucket ListBuckets CreateSession ListDirect
 	GetBucketMetadataConfiguration GetBucketMetadataTableConfiguration UpdateBucketMetadataAnnotationTableConfiguration
 	UpdateBucketMetadataInventoryTableConfiguration UpdateBucketMetadataJournalTableConfiguration Options`)
 
-// nameOf is the operation of an input.
+// nameOf returns the name of an input's operation.
 func nameOf(in any) string { return strings.TrimSuffix(reflect.TypeOf(in).Elem().Name(), "Input") }
 
-// set gives a field of an input a value, if it has the field, and tells whether it has.
+// set sets a field of an input, and reports whether the input has the field.
 func set(in any, field, value string) bool {
 	f := reflect.ValueOf(in).Elem().FieldByName(field)
 	if f.IsValid() {
@@ -109,7 +109,7 @@ func set(in any, field, value string) bool {
 	return f.IsValid()
 }
 
-// call carries an operation out, and returns the code and status of what it failed with: "" and 0 when it did not.
+// call calls an operation and returns the error code and HTTP status of its failure, or "" and 0 if it succeeded.
 func call(ctx context.Context, c *s3.Client, in any) (code string, status int) {
 	for _, name := range []string{"Body", "AnnotationPayload"} {
 		if body := reflect.ValueOf(in).Elem().FieldByName(name); body.IsValid() {
@@ -137,8 +137,8 @@ func call(ctx context.Context, c *s3.Client, in any) (code string, status int) {
 	return code, status
 }
 
-// TestOperationsRefused asks for every operation without a right to it, in buckets and for keys that are not there, and for an owner
-// that it is not: each has to answer as documented, and nothing may have changed.
+// TestOperationsRefused calls every operation without permission, for missing buckets and keys, and with the wrong
+// expected owner. Each call must return the documented error and change nothing.
 func TestOperationsRefused(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
@@ -146,7 +146,7 @@ func TestOperationsRefused(t *testing.T) {
 	testutil.MustGet(s.CLI("admin", "user", "create", "eve", "--access-key", access, "--secret-key", secret))(t)
 	stranger := goClient(t, s, func(o *s3.Options) { o.Credentials = credentials.NewStaticCredentialsProvider(access, secret, "") })
 	nobody := goClient(t, s, func(o *s3.Options) { o.Credentials = aws.AnonymousCredentials{} })
-	// Ward is of the owner's account, and nothing lets it do anything.
+	// Ward is a user in the owner's account who has no permissions.
 	const wardAccess, wardSecret = "AKIAWARD000000000001", "ward/secret+key0123456789abcdefABCDEF000"
 	account := between(query(t, s, "sts", "Action=GetCallerIdentity&Version=2011-06-15").Body, "<Account>", "</Account>")
 	testutil.MustGet(s.CreateUser(account, "ward", wardAccess, wardSecret))(t)
@@ -157,7 +157,7 @@ func TestOperationsRefused(t *testing.T) {
 	b := newBucket(t, c)
 	put(t, c, b, "k", []byte("as it was"))
 	up := testutil.MustGet(c.CreateMultipartUpload(ctx, &s3.CreateMultipartUploadInput{Bucket: &b, Key: aws.String("k")}))(t)
-	// The stranger's own bucket has a source to copy from, so that it is the destination that refuses.
+	// The copy source is in the stranger's own bucket, so that the refusal comes from the destination.
 	theirs := newBucket(t, stranger)
 	put(t, stranger, theirs, "source", []byte("x"))
 	ops := operations(theirs+"/source", *up.UploadId)
@@ -177,7 +177,7 @@ func TestOperationsRefused(t *testing.T) {
 		t.Helper()
 		set(in, "Bucket", bucket)
 		set(in, "Key", key)
-		if strings.HasPrefix(nameOf(in), "Head") { // no body, no code
+		if strings.HasPrefix(nameOf(in), "Head") { // a response to HEAD has no body, and so no error code
 			code = map[int]string{403: "Forbidden", 404: "NotFound"}[status]
 		}
 		if got, gotStatus := call(ctx, c, in); got != code || gotStatus != status {
@@ -187,7 +187,7 @@ func TestOperationsRefused(t *testing.T) {
 	for _, in := range ops {
 		refused("a stranger", stranger, b, "k", in, "AccessDenied", 403)
 		refused("a user without policies", ward, b, "k", in, "AccessDenied", 403)
-		if name := nameOf(in); name != "CopyObject" && name != "UploadPartCopy" { // of which nobody may read the source
+		if name := nameOf(in); name != "CopyObject" && name != "UploadPartCopy" { // the caller may not read the source of these operations
 			refused("nobody", nobody, b, "k", in, "AccessDenied", 403)
 		}
 	}
@@ -204,7 +204,7 @@ func TestOperationsRefused(t *testing.T) {
 		if set(in, "ExpectedBucketOwner", "999999999999") {
 			refused("another owner's", c, b, "k", in, "AccessDenied", 403)
 			reflect.ValueOf(in).Elem().FieldByName("ExpectedBucketOwner").SetZero()
-		} else if name := nameOf(in); name != "RenameObject" { // which has no such field
+		} else if name := nameOf(in); name != "RenameObject" { // RenameObject has no such field
 			t.Errorf("%s has no ExpectedBucketOwner", name)
 		}
 	}
@@ -216,7 +216,7 @@ func TestOperationsRefused(t *testing.T) {
 	wantBytes(t, "k", get(t, c, b, "k"), []byte("as it was"))
 }
 
-// TestOperationsWithoutObject asks for what is not there: a key, a version, an upload, a delete marker.
+// TestOperationsWithoutObject calls operations on a missing key, version or upload, and on a delete marker.
 func TestOperationsWithoutObject(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
@@ -230,7 +230,7 @@ func TestOperationsWithoutObject(t *testing.T) {
 	put(t, c, locked, "k", []byte("x"))
 	put(t, c, locked, "gone", []byte("x"))
 	marker := *testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &locked, Key: aws.String("gone")}))(t).VersionId
-	absent := strings.Repeat("ab", 16) // of the form of a version id, and no version
+	absent := strings.Repeat("ab", 16) // a well-formed ID of a version that does not exist
 	upload := strings.Repeat("cd", 16)
 
 	for _, tc := range []struct{ what, bucket, key, version, code string }{
@@ -247,18 +247,18 @@ func TestOperationsWithoutObject(t *testing.T) {
 			}
 			code, status := tc.code, map[string]int{"NoSuchKey": 404, "NoSuchVersion": 404, "MethodNotAllowed": 405}[tc.code]
 			switch name {
-			case "PutObject", "CreateMultipartUpload", "DeleteObject", "RenameObject": // which need none
+			case "PutObject", "CreateMultipartUpload", "DeleteObject", "RenameObject": // these operations need no existing object
 				continue
 			case "UploadPart", "CompleteMultipartUpload", "AbortMultipartUpload", "ListParts", "UploadPartCopy":
 				code, status = "NoSuchUpload", 404
 			case "CopyObject":
 				if tc.bucket == locked {
-					continue // whose source is there
+					continue // the source of the copy exists
 				}
 				code = "NoSuchKey"
 			case "GetObjectTagging", "PutObjectTagging", "DeleteObjectTagging", "PutObjectAcl", "PutObjectAnnotation", "GetObjectAnnotation",
 				"ListObjectAnnotations", "DeleteObjectAnnotation", "UpdateObjectEncryption":
-				if tc.key == "gone" { // a delete marker is no version that these work on
+				if tc.key == "gone" { // these operations do not work on a delete marker
 					code, status = "MethodNotAllowed", 405
 				}
 			case "GetObjectRetention", "GetObjectLegalHold", "PutObjectRetention", "PutObjectLegalHold":
@@ -278,7 +278,8 @@ func TestOperationsWithoutObject(t *testing.T) {
 	}
 }
 
-// TestAnswersOfNothing asks for what no bucket here can have: the owner is told so, everybody else that it is none of theirs.
+// TestAnswersOfNothing requests features that no bucket in Aureole can have. The owner learns that the feature is
+// absent, and all other callers are denied.
 func TestAnswersOfNothing(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
@@ -305,7 +306,7 @@ func TestAnswersOfNothing(t *testing.T) {
 		}
 		for _, other := range others {
 			code, status := call(ctx, other, tc.in)
-			if name := nameOf(tc.in); name == "CreateSession" { // there is nothing to be denied
+			if name := nameOf(tc.in); name == "CreateSession" { // it is never allowed, so there is no permission to deny
 				continue
 			} else if code != "AccessDenied" || status != 403 {
 				t.Errorf("%s by another: %d %s", name, status, code)
@@ -314,7 +315,8 @@ func TestAnswersOfNothing(t *testing.T) {
 	}
 }
 
-// TestNotBuilt asks for what is not built: it has to say so, and must not be taken for something else.
+// TestNotBuilt calls operations that are not implemented. Each must return NotImplemented and must not be taken for
+// another operation.
 func TestNotBuilt(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
@@ -337,8 +339,8 @@ func TestNotBuilt(t *testing.T) {
 	wantBytes(t, "k", get(t, c, b, "k"), []byte("as it was"))
 }
 
-// TestChecksumsEverywhere stores bodies in every way there is, in a bucket with and one without versions, with each checksum, and has
-// them verified on the way back.
+// TestChecksumsEverywhere stores bodies by every kind of upload and with each checksum algorithm, in buckets with and
+// without versioning, and verifies the checksums on download.
 func TestChecksumsEverywhere(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
@@ -399,7 +401,7 @@ func TestChecksumsEverywhere(t *testing.T) {
 				}
 				check("parts", "parts", done.VersionId)
 
-				// A body that is not what its checksum says leaves nothing.
+				// A body that does not match its checksum is not stored.
 				in := &s3.PutObjectInput{Bucket: &b, Key: aws.String("bad"), Body: bytes.NewReader(data[1:]), ServerSideEncryption: e}
 				reflect.ValueOf(in).Elem().FieldByName("Checksum" + string(a)).Set(reflect.ValueOf(aws.String(sumOf(one, a))))
 				_, err = c.PutObject(ctx, in)

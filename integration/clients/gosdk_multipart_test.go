@@ -49,7 +49,7 @@ func TestGoSDKMultipart(t *testing.T) {
 		p1, p2, p3 := harness.Bytes(1, 5*mib), harness.Bytes(2, 6*mib+1), harness.Bytes(3, 10)
 		id := create(t, key)
 		absent(t, c, b, key)
-		// Out of order, with gaps in the numbers, and one part twice: the last one counts.
+		// Upload parts out of order, with gaps in the numbers, and one part twice: the later upload wins.
 		c3 := upload(t, key, id, 900, p3)
 		upload(t, key, id, 2, harness.Bytes(9, 100))
 		c2 := upload(t, key, id, 2, p2)
@@ -95,7 +95,7 @@ func TestGoSDKMultipart(t *testing.T) {
 			t.Errorf("tags = %v", got)
 		}
 
-		// Ranges over part borders, and single parts.
+		// Read ranges across part boundaries, and single parts.
 		r := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=5242875-11534340")}))(t)
 		wantBytes(t, "range over parts", readAll(t, r.Body), whole[5242875:11534341])
 		one := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, PartNumber: aws.Int32(2)}))(t)
@@ -151,7 +151,7 @@ func TestGoSDKMultipart(t *testing.T) {
 		}
 		upload(t, key, id, 10000, []byte("highest"))
 		absent(t, c, b, key)
-		// After all these refusals the upload is still good.
+		// After all these refusals the upload can still be completed.
 		testutil.MustGet(complete(key, id, small))(t)
 		wantBytes(t, "object", get(t, c, b, key), []byte("small"))
 	})
@@ -213,7 +213,7 @@ func TestGoSDKMultipart(t *testing.T) {
 		if len(dirs.Uploads) != 0 || len(dirs.CommonPrefixes) != 2 {
 			t.Errorf("with delimiter: %d uploads, %d prefixes", len(dirs.Uploads), len(dirs.CommonPrefixes))
 		}
-		// A bucket with uploads under way can be deleted as in S3; what is left of them must not come back.
+		// As in S3, a bucket with unfinished uploads can be deleted. The uploads must not reappear.
 		for _, u := range testutil.MustGet(c.ListMultipartUploads(ctx, &s3.ListMultipartUploadsInput{Bucket: &b}))(t).Uploads {
 			testutil.MustGet(c.AbortMultipartUpload(ctx, &s3.AbortMultipartUploadInput{Bucket: &b, Key: u.Key, UploadId: u.UploadId}))(t)
 		}

@@ -19,7 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// sizes straddle what servers treat differently: nothing, one byte, inline limits, checksum blocks, buffers.
+// sizes lie on both sides of the boundaries that servers treat specially: empty, one byte, inline limits, checksum
+// blocks and buffers.
 var sizes = []int{0, 1, 100, 4 << 10, 16<<10 - 1, 16 << 10, 16<<10 + 1, 64<<10 - 1, 64 << 10, 64<<10 + 1, 1<<20 + 7, 9<<20 + 3}
 
 // oddKeys are keys that some server, proxy or client has lost or changed.
@@ -177,7 +178,7 @@ func TestGoSDKObjects(t *testing.T) {
 
 		t.Run("delete", func(t *testing.T) {
 			put(t, c, b, "gone", []byte("x"))
-			for range 2 { // deleting what is not there succeeds
+			for range 2 { // deleting a missing key succeeds
 				testutil.MustGet(c.DeleteObject(ctx, &s3.DeleteObjectInput{Bucket: &b, Key: aws.String("gone")}))(t)
 			}
 			if err := s3.NewObjectNotExistsWaiter(c).Wait(ctx, &s3.HeadObjectInput{Bucket: &b, Key: aws.String("gone")}, 10*time.Second); err != nil {
@@ -234,7 +235,7 @@ func TestGoSDKObjects(t *testing.T) {
 				if len(tags.TagSet) != 1 {
 					t.Errorf("copy has tags %v", tagStrings(tags.TagSet))
 				}
-				// Onto itself: refused without a change, a way to change metadata with REPLACE.
+				// Copying an object onto itself is refused if nothing changes. With REPLACE it changes the metadata.
 				_, err := c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &src, CopySource: &from})
 				wantCode(t, err, "InvalidRequest", 400)
 				testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &src, CopySource: &from,

@@ -76,7 +76,7 @@ func TestGoSDKPresign(t *testing.T) {
 			t.Errorf("presigned HEAD: %d length %s", status, header.Get("Content-Length"))
 		}
 
-		// A signature is good for what was signed and nothing else.
+		// A signature is valid only for the request that was signed.
 		tamper := func(name string, change func(url.Values)) (int, []byte) {
 			u, err := url.Parse(getURL)
 			if err != nil {

@@ -37,7 +37,7 @@ func overBoth(t *testing.T, f func(t *testing.T, s *harness.Server)) {
 	}
 }
 
-// httpClient trusts the server's authority.
+// httpClient returns a client that trusts the server's certificate authority.
 func httpClient(t testing.TB, s *harness.Server) *http.Client {
 	t.Helper()
 	tr := &http.Transport{MaxIdleConnsPerHost: 32}
@@ -54,7 +54,7 @@ func httpClient(t testing.TB, s *harness.Server) *http.Client {
 	return &http.Client{Transport: tr, Timeout: 2 * time.Minute}
 }
 
-// goClient is a client as config.LoadDefaultConfig makes it: its defaults are what most programs send.
+// goClient returns a client with the defaults of config.LoadDefaultConfig, which most programs use.
 func goClient(t testing.TB, s *harness.Server, options ...func(*s3.Options)) *s3.Client {
 	t.Helper()
 	cfg, err := config.LoadDefaultConfig(t.Context(),
@@ -75,7 +75,7 @@ func goClient(t testing.TB, s *harness.Server, options ...func(*s3.Options)) *s3
 	}}, options...)...)
 }
 
-// newBucket makes a bucket that no other test uses. It is left behind: the server goes with the test.
+// newBucket creates a bucket that no other test uses. The bucket is not deleted, because the server ends with the test.
 func newBucket(t testing.TB, c *s3.Client) string {
 	t.Helper()
 	name := bucketName(t)
@@ -158,7 +158,7 @@ func wantCode(t testing.TB, err error, code string, status int) {
 	}
 }
 
-// absent checks that a key is not there.
+// absent checks that a key does not exist.
 func absent(t testing.TB, c *s3.Client, bucket, key string) {
 	t.Helper()
 	_, err := c.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: &bucket, Key: &key})
@@ -182,7 +182,7 @@ func keys(t testing.TB, c *s3.Client, bucket, prefix string) []string {
 	return list
 }
 
-// dialLocal sends every connection of tr to host, whatever the name: the way of a wildcard DNS entry.
+// dialLocal makes tr connect to host for every name, as a wildcard DNS entry would.
 func dialLocal(tr *http.Transport, host string) {
 	tr.DialContext = func(ctx context.Context, network, _ string) (net.Conn, error) {
 		var d net.Dialer

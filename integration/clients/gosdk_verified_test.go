@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// sumSizes are the bytes of each checksum that the SDK makes.
+// sumSizes has the length in bytes of each checksum that the SDK computes.
 var sumSizes = map[types.ChecksumAlgorithm]int{"CRC32": 4, "CRC32C": 4, "CRC64NVME": 8, "SHA1": 20, "SHA256": 32}
 
 // changing returns a client that replaces a header before it signs.
@@ -34,8 +34,9 @@ func changing(t *testing.T, s *harness.Server, name, value string) *s3.Client {
 	})
 }
 
-// TestDocumentsAreVerified sends every operation with a body under each checksum: with the right one it is carried out, or refused for what it
-// asks; with another one, and with another MD5, it is refused for that, and changes nothing.
+// TestDocumentsAreVerified calls every operation that has a body with each checksum algorithm. With the right checksum,
+// the call succeeds or fails for an unrelated reason. With a wrong checksum or a wrong MD5, the call fails for that
+// reason and changes nothing.
 func TestDocumentsAreVerified(t *testing.T) {
 	s := harness.Start(t, harness.Options{Args: []string{"--default-object-ownership", "ObjectWriter"}})
 	c, ctx := goClient(t, s), t.Context()
@@ -51,7 +52,7 @@ func TestDocumentsAreVerified(t *testing.T) {
 		for _, in := range ops {
 			name := nameOf(in)
 			if name == "CopyObject" || name == "CreateMultipartUpload" || name == "PutBucketNotificationConfiguration" {
-				continue // whose algorithm is about the object, not about a body; or which have no such field
+				continue // the algorithm applies to the object instead of the body, or the input has no such field
 			}
 			f := reflect.ValueOf(in).Elem().FieldByName("ChecksumAlgorithm")
 			if !f.IsValid() {
@@ -67,7 +68,7 @@ func TestDocumentsAreVerified(t *testing.T) {
 			if code, status := call(ctx, wrongMD5, in); code != "BadDigest" || status != 400 {
 				t.Errorf("%s with a wrong MD5 beside %s: %d %s", name, algorithm, status, code)
 			}
-			// Some are refused for what they ask: no access, no destination, nothing to restore.
+			// Some calls fail for unrelated reasons: no access, no destination, nothing to restore.
 			if code, status := call(ctx, c, in); status >= 500 || slices.Contains([]string{"BadDigest", "InvalidDigest", "XAmzContentSHA256Mismatch", "SignatureDoesNotMatch", "MalformedXML"}, code) {
 				t.Errorf("%s with the right %s: %d %s", name, algorithm, status, code)
 			}

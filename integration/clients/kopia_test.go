@@ -19,8 +19,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestKopiaLocks keeps backups that nobody can delete before their time: kopia writes every blob under a retention, its
-// maintenance extends it, and what an intruder with all keys deletes and overwrites comes back from the versions.
+// TestKopiaLocks keeps backups that nobody can delete early. kopia writes every blob with a retention period, and its
+// maintenance extends the period. Objects that an intruder with all keys deletes or overwrites are recovered from their
+// versions.
 func TestKopiaLocks(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		path := harness.Tool(t, "kopia")
@@ -58,7 +59,7 @@ func TestKopiaLocks(t *testing.T) {
 			}
 		}
 
-		time.Sleep(1100 * time.Millisecond) // dates of locks are whole seconds
+		time.Sleep(1100 * time.Millisecond) // retention dates are whole seconds
 		if err := os.WriteFile(filepath.Join(src, "second"), harness.Bytes(2, 3*mib), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +76,7 @@ func TestKopiaLocks(t *testing.T) {
 		}
 		harness.SameTrees(t, src, restored(t, kopia, filepath.Join(dir, "out")))
 
-		// The intruder: no version that is locked can be had, with whatever is tried; markers and overwrites hide it only.
+		// The intruder cannot delete a locked version in any way. Delete markers and overwrites only hide the version.
 		time.Sleep(1100 * time.Millisecond)
 		safe := time.Now().UTC()
 		time.Sleep(1100 * time.Millisecond)
@@ -120,7 +121,7 @@ type lock struct {
 	until   time.Time
 }
 
-// locks shows how long the current version of each object is kept; every lock must be the one that was asked for.
+// locks returns the retention of each object's current version, and checks that every lock has the requested mode.
 func locks(t *testing.T, c *s3.Client, b string) map[string]lock {
 	t.Helper()
 	found := map[string]lock{}

@@ -17,8 +17,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// without drops a variable from an environment. Go programs with an HTTP client of their own refuse AWS_CA_BUNDLE;
-// they trust the authority by SSL_CERT_FILE or by an option.
+// without removes a variable from an environment. Go programs with their own HTTP client refuse AWS_CA_BUNDLE; they
+// trust the certificate authority through SSL_CERT_FILE or an option.
 func without(env []string, name string) []string {
 	var kept []string
 	for _, pair := range env {

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestMinioGo drives the client under restic, kopia, Thanos, Loki and mc: over plain HTTP it sends signed chunks
-// without saying so in Content-Encoding.
+// TestMinioGo tests the client that restic, kopia, Thanos, Loki and mc use. Over plain HTTP it sends signed chunks
+// without declaring them in Content-Encoding.
 func TestMinioGo(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		v4, v2 := credentials.NewStaticV4(s.AccessKey, s.SecretKey, ""), credentials.NewStaticV2(s.AccessKey, s.SecretKey, "")

@@ -35,21 +35,22 @@ func signedFor(t *testing.T, s *harness.Server, region, service string, r *wire.
 	return reply
 }
 
-// query sends a call of EC2's protocol.
+// query sends a request of the Query protocol.
 func query(t *testing.T, s *harness.Server, service, form string) *wire.Reply {
 	t.Helper()
 	return signedFor(t, s, s.Region, service, &wire.Request{Method: "POST", Path: "/", Body: []byte(form),
 		Headers: []wire.Field{{Name: "Content-Type", Value: "application/x-www-form-urlencoded"}}})
 }
 
-// between is what a document says between two marks.
+// between returns the text of a document between two marks.
 func between(doc []byte, from, to string) string {
 	_, rest, _ := strings.Cut(string(doc), from)
 	text, _, _ := strings.Cut(rest, to)
 	return text
 }
 
-// TestRegionActs: the region's name is in answers, and only with --strict-region it is held against signatures.
+// TestRegionActs checks that responses carry the region's name, and that signatures must match the region only with
+// --strict-region.
 func TestRegionActs(t *testing.T) {
 	for name, o := range map[string]harness.Options{
 		"any region": {Args: []string{"--region", "north-1"}},
@@ -84,7 +85,7 @@ func TestRegionActs(t *testing.T) {
 				}
 				return
 			}
-			// The words are Amazon's: clients find the right region in them.
+			// The messages are Amazon's, because clients parse the correct region out of them.
 			for _, c := range []struct {
 				a             *wire.Reply
 				code, message string
@@ -107,11 +108,11 @@ func TestRegionActs(t *testing.T) {
 	}
 }
 
-// TestDialectActs: the flag and the variable reach the parts that answer.
+// TestDialectActs checks that both the flag and the environment variable change the responses.
 func TestDialectActs(t *testing.T) {
 	for name, tc := range map[string]struct {
 		o     harness.Options
-		again int // of a bucket that is made with another list than it has
+		again int // status of creating an existing bucket with a different ACL
 	}{
 		"default":  {harness.Options{}, 200},
 		"amazon":   {harness.Options{Args: []string{"--s3-dialect", "aws"}}, 200},
@@ -135,7 +136,7 @@ func TestDialectActs(t *testing.T) {
 	}
 }
 
-// TestDomainActs: a bucket is found in the host name below each --domain, and nowhere else.
+// TestDomainActs checks that the bucket is taken from the host name below each --domain, and from no other host name.
 func TestDomainActs(t *testing.T) {
 	for name, o := range map[string]harness.Options{
 		"flag":     {Args: []string{"--domain", "one.test", "--domain", "s3.two.test"}},
@@ -152,7 +153,7 @@ func TestDomainActs(t *testing.T) {
 			}{
 				{bucket + ".one.test", "/key", 200}, {bucket + ".s3.two.test:9000", "/key", 200}, {strings.ToUpper(bucket) + ".ONE.test", "/key", 200},
 				{"one.test", "/" + bucket + "/key", 200}, {"s3.two.test", "/" + bucket + "/key", 200},
-				{"127.0.0.1:1", "/" + bucket + "/key", 200}, {"elsewhere.test", "/" + bucket + "/key", 200}, // nobody's domain: by path
+				{"127.0.0.1:1", "/" + bucket + "/key", 200}, {"elsewhere.test", "/" + bucket + "/key", 200}, // not a configured domain: path style
 				{bucket + ".elsewhere.test", "/key", 404}, {"nobody.one.test", "/key", 404}, {bucket + ".two.test", "/key", 404},
 			} {
 				a := signedFor(t, s, s.Region, "", &wire.Request{Method: "GET", Host: tc.host, Path: tc.path})
@@ -164,7 +165,8 @@ func TestDomainActs(t *testing.T) {
 	}
 }
 
-// TestRootAccountActs: the account that was given is the root's in ARNs, policies, keys and EC2's owners.
+// TestRootAccountActs checks that the configured account is the root's account in ARNs, policies, keys and EC2's owner
+// IDs.
 func TestRootAccountActs(t *testing.T) {
 	const account = "210987654321"
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_ROOT_ACCOUNT_ID=" + account}})
@@ -198,7 +200,8 @@ func TestRootAccountActs(t *testing.T) {
 	wantCode(t, err, "AccessDenied", 403)
 }
 
-// TestHypervisorOffActs: S3 serves, EC2 describes, and what needs a machine says why there is none.
+// TestHypervisorOffActs checks that S3 and EC2's Describe actions work, and that actions which need a VM explain why
+// they fail.
 func TestHypervisorOffActs(t *testing.T) {
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_HYPERVISOR=off"}})
 	c := goClient(t, s)
@@ -212,7 +215,7 @@ func TestHypervisorOffActs(t *testing.T) {
 	}
 }
 
-// TestLogsHaveRequestIDs: each format names a request by the id that its answer carried.
+// TestLogsHaveRequestIDs checks that each log format identifies a request by the ID in its response.
 func TestLogsHaveRequestIDs(t *testing.T) {
 	for _, format := range []string{"json", "text"} {
 		t.Run(format, func(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// TestOpenTofuBackend keeps the state of OpenTofu, which is Terraform's as well: written, versioned by workspaces, locked by a
-// conditional write, and unlocked again.
+// TestOpenTofuBackend stores the state of OpenTofu, whose backend is the same as Terraform's. The state is written,
+// separated by workspaces, locked by a conditional write, and unlocked.
 func TestOpenTofuBackend(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		tofu := harness.Tool(t, "tofu")
@@ -85,7 +85,7 @@ output "n" { value = terraform_data.it.output }
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
-		// Without a lock it would wait like the first.
+		// If the lock did not work, the second run would wait for the file like the first.
 		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 		defer cancel()
 		second := exec.CommandContext(ctx, tofu, "apply", "-auto-approve", "-no-color", "-input=false", "-var", "n=2")

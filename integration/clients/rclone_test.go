@@ -16,7 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// rcloneOf returns how to run an rclone on the remote "au:" of a provider. Nothing is switched off for us as for lesser servers.
+// rcloneOf returns functions that run rclone with the remote "au:" configured for a provider. None of rclone's
+// workarounds for incomplete S3 servers is enabled.
 func rcloneOf(t *testing.T, s *harness.Server, tool, provider string) (try func(args ...string) (stdout, stderr string, err error), run func(args ...string) string) {
 	path := harness.Tool(t, tool)
 	env := append(without(s.AWSEnv(), "AWS_CA_BUNDLE"),
@@ -35,7 +36,7 @@ func rcloneOf(t *testing.T, s *harness.Server, tool, provider string) (try func(
 	}
 }
 
-// TestRclone keeps trees with a current rclone, and in the long tier also with Debian's, of 2022.
+// TestRclone syncs directory trees with a current rclone, and in the long tier also with Debian's version of 2022.
 func TestRclone(t *testing.T) {
 	for _, tool := range testutil.Size([]string{"rclone"}, []string{"rclone", "rclone-debian"}) {
 		t.Run(tool, func(t *testing.T) { rcloneTrees(t, tool, "Other") })
@@ -92,8 +93,8 @@ func rcloneTrees(t *testing.T, tool, provider string) {
 	})
 }
 
-// TestRcloneInfo lets rclone find out what names and uploads the server takes. Here and below it takes us for Amazon, with which it is
-// strictest; for that it wants TLS.
+// TestRcloneInfo lets rclone probe which names and uploads the server accepts. This test and the following use the
+// provider AWS, for which rclone is strictest and requires TLS.
 func TestRcloneInfo(t *testing.T) {
 	s := harness.ForClients(t, true)
 	_, rclone := rcloneOf(t, s, "rclone", "AWS")
@@ -109,14 +110,14 @@ func TestRcloneInfo(t *testing.T) {
 	if err := json.Unmarshal(testutil.MustGet(os.ReadFile(report))(t), &found); err != nil {
 		t.Fatal(err)
 	}
-	// 31 bytes of a key are the folder that rclone works in.
+	// The prefix that rclone works in takes 31 bytes of each key.
 	if !found.CanWriteUnnormalized || !found.CanReadUnnormalized || found.CanReadRenormalized || !found.CanStream || found.MaxFileLength != 1024-31 || len(found.ControlCharacters) < 128 {
 		t.Errorf("rclone found %+v", found)
 	}
 	for char, c := range found.ControlCharacters {
 		listed := "present"
 		if char[0] < ' ' || char[0] == 0x7f {
-			listed = "renamed" // by rclone itself, which shows them as symbols
+			listed = "renamed" // rclone itself shows these characters as symbols
 		}
 		for _, at := range []string{"left", "middle", "right"} {
 			if c.WriteError[at] != "" || c.GetError[at] != "" || c.InList[at] != listed {
@@ -126,7 +127,7 @@ func TestRcloneInfo(t *testing.T) {
 	}
 }
 
-// TestRcloneVersions goes back in time by the bucket's versions.
+// TestRcloneVersions reads earlier states of a bucket from its versions.
 func TestRcloneVersions(t *testing.T) {
 	s := harness.ForClients(t, true)
 	try, rclone := rcloneOf(t, s, "rclone", "AWS")
@@ -151,7 +152,7 @@ func TestRcloneVersions(t *testing.T) {
 	rclone("sync", src, remote+"/tree")
 	old := filepath.Join(dir, "old")
 	harness.CopyTree(t, old, src)
-	time.Sleep(1100 * time.Millisecond) // versions are told apart by whole seconds of rclone's flag
+	time.Sleep(1100 * time.Millisecond) // rclone's flag selects versions by whole seconds
 	then := time.Now().UTC().Format(time.RFC3339)
 	time.Sleep(1100 * time.Millisecond)
 	write("dir/changed.txt", "new and longer")
@@ -177,13 +178,13 @@ func TestRcloneVersions(t *testing.T) {
 		}
 	}
 
-	// What a sync replaces or removes goes to another folder of the bucket.
+	// Files that a sync replaces or removes are moved to another directory of the bucket.
 	write("kept.txt", "changed after all")
 	rclone("sync", "--backup-dir", remote+"/backup", src, remote+"/tree")
 	if got := rclone("cat", remote+"/backup/kept.txt"); got != "kept" {
 		t.Errorf("the backup is %q", got)
 	}
-	// Copies and moves between folders, and from one bucket to another, carry no byte through the client.
+	// Copies and moves between directories and between buckets send no data through the client.
 	other := remote + "-other"
 	rclone("mkdir", other)
 	big := harness.Bytes(9, 13*mib)

@@ -12,7 +12,7 @@ func target(s *harness.Server) wire.Target {
 	return wire.Target{Endpoint: s.Endpoint, CAFile: s.CAFile, Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region}
 }
 
-// TestSigV2 signs by hand in the old way, by header and in the query.
+// TestSigV2 signs requests by hand with Signature Version 2, in the header and in the query.
 func TestSigV2(t *testing.T) {
 	s := harness.ForClients(t, false)
 	c := goClient(t, s)

@@ -15,12 +15,13 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestTerraform applies a configuration with each resource of S3 that Terraform's provider of AWS has for general purpose
-// buckets, changes it, imports what there is into a new state, and destroys it. Every plan in between is empty. The provider
-// comes from its registry, which is none of packages; hence the build tag, and "make terraform".
+// TestTerraform applies a configuration with every S3 resource that Terraform's AWS provider has for general purpose
+// buckets. It then changes the configuration, imports the resources into a new state, and destroys them. Every plan in
+// between must be empty. The provider comes from its own registry instead of a package repository, so the test has its
+// own build tag and runs with "make terraform".
 func TestTerraform(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
-	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) // takes the test event
+	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})) // accepts the test event
 	t.Cleanup(hook.Close)
 	testutil.MustGet(s.CLI("admin", "target", "put", "hook", "--kind", "webhook", "--url", hook.URL))(t)
 	tf := harness.NewTerraform(t, s, "testdata/terraform/buckets.tf")

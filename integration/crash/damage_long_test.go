@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestDamageOfOneDevice hurts one of three devices in every way, while it serves and while it is down. Every read
-// stays right, and afterwards the hurt device alone can serve everything: it was really repaired.
+// TestDamageOfOneDevice damages one of three devices in every way, while the server runs and while it is down. Every
+// read stays correct. Afterwards the damaged device alone can serve everything, which proves that it was repaired.
 func TestDamageOfOneDevice(t *testing.T) {
 	s := harness.Start(t, harness.Options{Alone: true, Devices: 3})
 	makeBucket(t, s)
@@ -157,7 +157,7 @@ func TestRangesBesideDamage(t *testing.T) {
 				wg.Go(func() { randomRanges(t, target, bodies, rand.New(rand.NewPCG(uint64(round), uint64(k)))) })
 			}
 			wg.Wait()
-			if _, err := s.Scrub(); err != nil { // the next round hurts another device
+			if _, err := s.Scrub(); err != nil { // the next round damages another device
 				t.Fatal(err)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// segments finds the segment files of a data folder.
+// segments returns the segment files of a data directory.
 func segments(t *testing.T, dir string) []string {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "blobs", "segments", "*.seg"))
@@ -21,8 +21,8 @@ func segments(t *testing.T, dir string) []string {
 	return files
 }
 
-// flip changes one bit in every few kilobytes of a file. Like a disk that goes bad, it leaves the pages of the page cache as they are:
-// a socket may still hold some that the server has verified.
+// flip changes one bit in every few kilobytes of a file. Like a failing disk, it leaves the existing pages of the page
+// cache unchanged, because a socket may still refer to pages that the server has verified.
 func flip(t *testing.T, file string, every int64) {
 	t.Helper()
 	f, err := os.OpenFile(file, os.O_RDWR|syscall.O_DIRECT, 0)
@@ -74,7 +74,8 @@ func blobObjects(l *library) int {
 	return n
 }
 
-// TestDamageOfTheOnlyDevice has no other copy: reads are right or refused, and the damage is counted.
+// TestDamageOfTheOnlyDevice damages data that has no other replica. Reads are correct or refused, and the damage is
+// counted.
 func TestDamageOfTheOnlyDevice(t *testing.T) {
 	s := harness.Start(t, harness.Options{Alone: true})
 	makeBucket(t, s)
@@ -114,7 +115,7 @@ func TestDamageOfTheOnlyDevice(t *testing.T) {
 		t.Fatal(err)
 	}
 	read("after a restart")
-	// What is damaged can still be deleted and written again.
+	// Damaged objects can still be deleted and written again.
 	for _, name := range l.names {
 		if reply, err := c.Do(&wire.Request{Method: "DELETE", Path: path(name)}); err != nil || reply.Status != 204 {
 			t.Fatalf("DELETE %s: %v %v", name, reply, err)

@@ -1,7 +1,7 @@
-// Package crash hurts a running server and checks what it promised: it is killed at random moments under concurrent
-// writers, its segment files are damaged while it serves, and devices come and go under load.
+// Package crash injects faults into a running server and checks its guarantees. The tests kill the server at random
+// moments under concurrent writers, damage its segment files while it serves, and add and remove devices under load.
 //
-// What was acknowledged must be there with the right bytes; what was under way is there as a whole or not at all, and
-// stays as it was first seen; a listing shows what reads show. Damage is healed from other copies or reported, and
-// never served. The package has no code of its own outside of tests.
+// Every acknowledged write must exist with the right bytes. A write in progress is either complete or absent, and its
+// outcome does not change once it has been observed. Listings agree with reads. Damaged data is repaired from other
+// replicas or reported, and is never served. The package has only tests.
 package crash

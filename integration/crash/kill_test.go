@@ -37,7 +37,7 @@ func makeBucket(t *testing.T, s *harness.Server) {
 	}
 }
 
-// TestKill kills the server at random moments under eight writers, starts it again and checks every promise.
+// TestKill kills the server at random moments under eight writers, restarts it and checks every guarantee.
 func TestKill(t *testing.T) {
 	const writers = 8
 	start := seed(t)
@@ -64,7 +64,7 @@ func TestKill(t *testing.T) {
 					case (errors.Is(err, errNoAnswer) || errors.Is(err, errStopped)) && killed.Load():
 						return
 					case errors.Is(err, errNoAnswer) || errors.Is(err, errStopped):
-						// The kill may have come between the answer's loss and this look.
+						// The response may have been lost just before the kill was recorded.
 						time.Sleep(50 * time.Millisecond)
 						if !killed.Load() {
 							failures <- fmt.Errorf("writer %d lost its connection to a living server: %w", w.id, err)
@@ -196,8 +196,8 @@ func list(c *wire.Client) (map[string]entry, error) {
 	}
 }
 
-// emptyAll removes everything that can be seen; then the bucket must be empty for the server, too: a crash has left
-// no row that nobody can reach.
+// emptyAll deletes everything that is visible. The server must then consider the bucket empty too, which shows that no
+// crash has left an unreachable row.
 func emptyAll(t *testing.T, s *harness.Server, all []*writer) {
 	t.Helper()
 	c := all[0].client

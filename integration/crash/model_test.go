@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/harness"
 )
 
-// content is what an object may hold: nothing at all, or the bytes that its seed gives. Parts are the sizes of the
-// parts of a multipart upload, nil for a single one.
+// content is a possible content of a key: no object, or the bytes generated from seed. Parts are the part sizes of a
+// multipart upload, and nil for a single upload.
 type content struct {
 	exists bool
 	seed   uint64
@@ -49,11 +49,11 @@ func (c content) etag() string {
 // state is what a writer knows of one of its keys. Only that writer changes the key.
 type state struct {
 	acked   content
-	pending []content // outcomes of requests that got no answer: any of them may have happened, or none
+	pending []content // outcomes of requests that got no response: any of them may have happened, or none
 }
 
-// settle holds what was read against what may be. It returns an error when that is impossible, and otherwise makes
-// it what is known: an outcome, once seen, must not change any more.
+// settle compares the result of a read with the possible contents. It returns an error if none matches. Otherwise the
+// result becomes the known content, because an outcome must not change once it has been observed.
 func (s *state) settle(found bool, body []byte, etag string) error {
 	for _, c := range append([]content{s.acked}, s.pending...) {
 		if c.exists == found && (!found || len(body) == c.size && bytes.Equal(body, c.bytes()) && etag == c.etag()) {

@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestKillKeepsNotifications kills the server under writers whose bucket tells a webhook of each object, which refuses every
-// tenth message: whatever was acknowledged is told at least once.
+// TestKillKeepsNotifications kills the server under writers. The bucket notifies a webhook of each object, and the
+// webhook refuses every tenth message. Every acknowledged write must be notified at least once.
 func TestKillKeepsNotifications(t *testing.T) {
 	const rounds, writers = 3, 4
 	var heard sync.Map

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// library is a set of objects that do not change while devices are hurt or moved.
+// library is a set of objects that do not change while devices are damaged or moved.
 type library struct {
 	target wire.Target
 	names  []string
@@ -44,11 +44,11 @@ func fill(t *testing.T, s *harness.Server, count int) *library {
 	return l
 }
 
-// outcome counts what reads gave.
+// outcome counts correct and refused reads.
 type outcome struct{ right, refused int }
 
-// readAll reads every object, whole and by a range. Wrong bytes are an error whatever the status; a refusal is one
-// only when tolerant is not set.
+// readAll reads every object, whole and by a range. Wrong bytes are an error whatever the status. A refusal is an error
+// unless tolerant is set.
 func (l *library) readAll(c *wire.Client, tolerant bool) (outcome, error) {
 	var o outcome
 	for i, name := range l.names {
@@ -79,7 +79,7 @@ func (l *library) readAll(c *wire.Client, tolerant bool) (outcome, error) {
 	return o, nil
 }
 
-// watch reads everything again and again until the returned function is called, which gives the first failure.
+// watch reads all objects repeatedly until stop is called. stop returns the first failure.
 func (l *library) watch(readers int) (stop func() (passes int, err error)) {
 	done := make(chan struct{})
 	var wg sync.WaitGroup

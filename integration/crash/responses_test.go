@@ -19,7 +19,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// answer is what came of a GET: it may end before the length that was announced.
+// response is the result of a GET. Its body may be shorter than the announced length.
 type answer struct {
 	status    int
 	announced int64
@@ -27,7 +27,7 @@ type answer struct {
 	err       error
 }
 
-// get asks for an object, or a range of it, and reads as much as comes.
+// get requests an object or a range, and reads as much of the body as arrives.
 func get(t *testing.T, target wire.Target, name, ranged string) answer {
 	t.Helper()
 	conn, resp, err := open(t, target, name, ranged)
@@ -40,7 +40,7 @@ func get(t *testing.T, target wire.Target, name, ranged string) answer {
 	return answer{resp.StatusCode, resp.ContentLength, body, err}
 }
 
-// open sends a GET and reads no more than the head of the answer. Little of the body is on its way then.
+// open sends a GET and reads only the header of the response, so that the server has sent little of the body.
 func open(t *testing.T, target wire.Target, name, ranged string) (net.Conn, *http.Response, error) {
 	t.Helper()
 	conn, err := target.Dial()
@@ -79,7 +79,7 @@ func remove(t *testing.T, target wire.Target, name string) {
 	}
 }
 
-// eachScheme runs f over HTTP and over TLS, where bodies take different ways to the socket.
+// eachScheme runs f over HTTP and over TLS, because the server writes bodies to the socket differently for each.
 func eachScheme(t *testing.T, f func(t *testing.T, o harness.Options)) {
 	for _, tls := range []bool{false, true} {
 		t.Run(fmt.Sprintf("tls %t", tls), func(t *testing.T) { f(t, harness.Options{TLS: tls}) })
@@ -109,15 +109,15 @@ func randomRanges(t *testing.T, target wire.Target, bodies map[string][]byte, rn
 	}
 }
 
-// TestDamageBreaksTheAnswer: without another copy an answer ends at the damaged block, before its announced length, and says so in
-// the log. What lies beside the damage can be had.
+// TestDamageBreaksTheAnswer checks that, without another replica, a response ends at the damaged block, before its
+// announced length, and that the server logs the error. Data outside the damaged block stays readable.
 func TestDamageBreaksTheAnswer(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
 		o.Alone, o.Args = true, []string{"--access-log", "errors"}
 		s := harness.Start(t, o)
 		makeBucket(t, s)
 		target := targetOf(s)
-		const size, bad = 5 << 20, 3 << 20 // bad begins a block
+		const size, bad = 5 << 20, 3 << 20 // bad is the start of a block
 		body := harness.Bytes(1, size)
 		put(t, target, "hurt", body)
 		hurt := 0
@@ -132,8 +132,8 @@ func TestDamageBreaksTheAnswer(t *testing.T) {
 			t.Errorf("the whole: status %d, %d of %d bytes, right %t, %v", a.status, len(a.body), a.announced, bytes.HasPrefix(body, a.body), a.err)
 		}
 		for _, r := range []struct{ first, last, want int }{
-			{0, bad - 1, bad}, {bad + 64<<10, size - 1, size - bad - 64<<10}, // beside
-			{bad - 100_000, size - 1, 100_000}, // into it
+			{0, bad - 1, bad}, {bad + 64<<10, size - 1, size - bad - 64<<10}, // ranges outside the damage
+			{bad - 100_000, size - 1, 100_000}, // a range that runs into the damage
 		} {
 			a := get(t, target, "hurt", fmt.Sprintf("bytes=%d-%d", r.first, r.last))
 			whole := r.want == r.last-r.first+1
@@ -141,14 +141,14 @@ func TestDamageBreaksTheAnswer(t *testing.T) {
 				t.Errorf("%d to %d: status %d, %d bytes, want %d, %v", r.first, r.last, a.status, len(a.body), r.want, a.err)
 			}
 		}
-		// What begins in the damage has no answer that could be cut: it is an error of S3 like any other.
+		// A range that begins in the damaged block has no response to truncate yet, so it gets an ordinary S3 error.
 		for _, ranged := range []string{fmt.Sprintf("bytes=%d-%d", bad+5, bad+10), fmt.Sprintf("bytes=%d-", bad+5)} {
 			reply, err := target.Do(&wire.Request{Method: "GET", Path: path("hurt"), Headers: []wire.Field{{Name: "Range", Value: ranged}}})
 			if err != nil || reply.Status != 500 || reply.Code() != "InternalError" || reply.Closed || reply.Header.Get("Content-Range") != "" {
 				t.Errorf("%s: %v, %v", ranged, reply, err)
 			}
 		}
-		// The log comes after the answer.
+		// The log line is written after the response.
 		want := regexp.MustCompile(fmt.Sprintf(`level=ERROR msg=request .*status=200 .*out=%d .*key=hurt .*cut=true .*corrupt`, bad))
 		within(t, 60*time.Second, "the log tells of the damage and of the bytes sent", func() (bool, any) {
 			log := s.LogTail(1 << 20)
@@ -157,7 +157,7 @@ func TestDamageBreaksTheAnswer(t *testing.T) {
 	})
 }
 
-// flipContent changes a bit wherever a file holds some bytes.
+// flipContent flips a bit at each place where a file contains the given bytes.
 func flipContent(t *testing.T, file string, some []byte) int {
 	t.Helper()
 	data, err := os.ReadFile(file)
@@ -180,7 +180,7 @@ func flipContent(t *testing.T, file string, some []byte) int {
 	return n
 }
 
-// within waits until ok; what it saw last is shown when it never is.
+// within waits until ok returns true. After the limit it fails with the last value that ok returned.
 func within(t *testing.T, limit time.Duration, what string, ok func() (bool, any)) {
 	t.Helper()
 	for deadline := time.Now().Add(limit); ; time.Sleep(50 * time.Millisecond) {
@@ -208,7 +208,7 @@ func blobsOf(t *testing.T, s *harness.Server) (n int64) {
 	return n
 }
 
-// collected runs the collector and waits until so many blobs are left.
+// collected runs the collector and waits until want blobs are left.
 func collected(t *testing.T, s *harness.Server, want int64) {
 	t.Helper()
 	within(t, 60*time.Second, fmt.Sprintf("%d blobs are left", want), func() (bool, any) {
@@ -220,8 +220,8 @@ func collected(t *testing.T, s *harness.Server, want int64) {
 	})
 }
 
-// TestReadersOutliveTheirObject: an object is deleted, its bytes are collected, and the segment that it lay in is compacted
-// away, each while a slow client is in the middle of reading it.
+// TestReadersOutliveTheirObject deletes an object, collects its blobs and compacts its segment, each while a slow
+// client is reading the object.
 func TestReadersOutliveTheirObject(t *testing.T) {
 	s := harness.Start(t, harness.Options{Args: []string{"--delete-grace", "1ms"}})
 	makeBucket(t, s)
@@ -280,8 +280,8 @@ func TestReadersOutliveTheirObject(t *testing.T) {
 	collected(t, s, 0)
 }
 
-// TestLeftAnswersLeakNothing: clients that leave in the middle of an answer take their connection, their goroutine and their hold
-// on the object with them.
+// TestLeftAnswersLeakNothing checks that a client which disconnects during a response leaves behind no connection,
+// goroutine or reference to the object.
 func TestLeftAnswersLeakNothing(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
 		o.Args = []string{"--delete-grace", "1ms"}
@@ -302,11 +302,11 @@ func TestLeftAnswersLeakNothing(t *testing.T) {
 				t.Fatal(err)
 			}
 			if tcp, ok := conn.(*net.TCPConn); ok && i%2 == 0 {
-				_ = tcp.SetLinger(0) // a reset rather than an end
+				_ = tcp.SetLinger(0) // close with a TCP reset
 			}
 			conn.Close()
 		}
-		const slack = 8 // background work of the store comes and goes
+		const slack = 8 // the store's background work varies
 		within(t, 60*time.Second, fmt.Sprintf("%d open files and %d goroutines, as before", files, goroutines), func() (bool, any) {
 			f, g := usedBy(t, s)
 			return f <= files+slack && g <= goroutines+slack, []int{f, g}

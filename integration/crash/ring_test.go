@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestDevicesComeAndGo adds, drains, fails and removes devices under readers and writers. Nothing is lost or wrong at
-// any moment, and afterwards every object has all its copies on the devices that are left.
+// TestDevicesComeAndGo adds, drains, fails and removes devices under readers and writers. No data is lost or wrong at
+// any moment, and afterwards every object has all its replicas on the remaining devices.
 func TestDevicesComeAndGo(t *testing.T) {
 	start := seed(t)
 	s := harness.Start(t, harness.Options{Alone: true, Devices: 3, Replicas: 2})
@@ -91,7 +91,7 @@ func TestDevicesComeAndGo(t *testing.T) {
 		}
 		w.client.Close()
 	}
-	// The written-off device's folder is gone for good: the others must have everything.
+	// The failed device's directory is lost permanently, so the other devices must have all data.
 	s.Kill()
 	if err := os.RemoveAll(filepath.Join(s.Data[2], "blobs")); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 
 const bucket = "crash"
 
-// writer changes its own keys in random ways and keeps account of what must be there.
+// writer changes its own keys at random and tracks their expected content.
 type writer struct {
 	id     int
 	rng    *rand.Rand
@@ -60,7 +60,7 @@ func (w *writer) size() int {
 	}
 }
 
-// step does one random operation. An error that is not errNoAnswer is a failure of the server.
+// step performs one random operation. Any error other than errNoAnswer is a failure of the server.
 func (w *writer) step() error {
 	w.ops++
 	name := w.names[w.rng.IntN(len(w.names))]
@@ -100,8 +100,8 @@ func (w *writer) step() error {
 	return err
 }
 
-// multipart uploads c in one to three parts. Nothing is visible before the last request, so an unanswered one of the
-// others leaves the key as it was: then the returned error is a plain stop.
+// multipart uploads c in one to three parts. Nothing is visible before the last request, so the key is unchanged if an
+// earlier request gets no response. The error is then errStopped.
 func (w *writer) multipart(name string, c content) (content, error) {
 	c.parts = []int{c.size}
 	if w.rng.IntN(4) == 0 {
@@ -128,7 +128,7 @@ func (w *writer) multipart(name string, c content) (content, error) {
 	return c, err
 }
 
-// errStopped is an operation without an answer that cannot have changed anything.
+// errStopped marks an operation that got no response and cannot have changed anything.
 var errStopped = errors.New("stopped")
 
 func unchanged(err error) error {
@@ -138,7 +138,7 @@ func unchanged(err error) error {
 	return err
 }
 
-// read checks one key while everything goes on.
+// read checks one key while the other writers continue.
 func (w *writer) read(name string) error {
 	reply, err := w.client.Do(&wire.Request{Method: "GET", Path: path(name)})
 	if err != nil {
@@ -147,7 +147,7 @@ func (w *writer) read(name string) error {
 	return w.hold(name, reply)
 }
 
-// hold compares an answer with what is known of a key.
+// hold compares a response with the expected content of a key.
 func (w *writer) hold(name string, reply *wire.Reply) error {
 	switch {
 	case reply.Status == 200:

@@ -22,8 +22,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestActions calls every action of IAM. Before each call that succeeds, it tries the same without permission, from another
-// account, about things that do not exist, and page by page.
+// TestActions calls every action of IAM. Before each successful call, it makes the same call without permission, from
+// another account, for resources that do not exist, and page by page.
 func TestActions(t *testing.T) {
 	c := newScript(t)
 	c.makeCertificates()
@@ -71,7 +71,7 @@ func (c *script) makeCertificates() {
 	}
 }
 
-// TestAdminCommands mixes the operator's commands with calls of the protocol.
+// TestAdminCommands mixes the operator's commands with API calls.
 func TestAdminCommands(t *testing.T) {
 	newScript(t).runFile("admin.txt")
 }
@@ -107,7 +107,7 @@ func TestSessions(t *testing.T) {
 	c.vars["many"] = strings.Join(tags, "|")
 	c.runFile("sessions.txt")
 
-	// Sessions outlive the server, and can be revoked by the time of their issue.
+	// Sessions survive a restart of the server, and can be revoked by their time of issue.
 	c.run("alice sts.AssumeRole RoleArn=$role RoleSessionName=old => as old")
 	c.server.Kill()
 	c.vars["now"] = time.Now().UTC().Format(time.RFC3339Nano)
@@ -121,7 +121,7 @@ old s3.ListBuckets => !AccessDenied with an explicit deny in an identity-based p
 alice sts.AssumeRole RoleArn=$role RoleSessionName=new => as new
 new s3.ListBuckets`)
 
-	// A token that is changed, cut, extended or another session's is refused by every service.
+	// Every service refuses a token that is changed, truncated, extended or taken from another session.
 	token := c.vars["new_token"]
 	for _, c.vars["new_token"] = range []string{token[:60] + "AAAAAAAA" + token[68:], token[:len(token)-4], token[:8], token + "AAAA", c.vars["old_token"]} {
 		c.run(`new s3.ListBuckets => !InvalidToken
@@ -137,7 +137,7 @@ func TestAttacks(t *testing.T) { newScript(t).runFile("attacks.txt") }
 
 func TestWhy(t *testing.T) { newScript(t).runFile("why.txt") }
 
-// TestOldFolder serves a data folder whose IAM records have schema 1.
+// TestOldFolder serves a data directory whose IAM records have schema 1.
 func TestOldFolder(t *testing.T) {
 	c := newScript(t)
 	c.server.Kill()
@@ -157,8 +157,8 @@ func TestOldFolder(t *testing.T) {
 	c.runFile("schema1.txt")
 }
 
-// TestMembers uses a session of one member of a cluster at all three. Whichever takes a change of a policy, it is in force
-// for the next request at each.
+// TestMembers uses a session from one node of a cluster at all three nodes. Whichever node receives a policy change,
+// the change applies to the next request at every node.
 func TestMembers(t *testing.T) {
 	env := []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=5s"}
 	first := newScript(t, env...)

@@ -25,12 +25,12 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// script calls a server by the AWS SDK for Go. Each line is a call and what must come of it:
+// script calls a server with the AWS SDK for Go. Each line is a call and its expected result:
 //
 //	SENDER [SERVICE.]Action Member=value ... => expectation & expectation ...
 //
-// The service is iam by default; the sender "admin" runs a command instead. $name is a variable. Lists are written a|b, tags
-// key:value, and policies Effect(actions;resource;condition;principal), joined by +. Expectations are:
+// The service is iam by default; the caller "admin" runs a command instead. $name is a variable. Lists are written a|b,
+// tags key:value, and policies Effect(actions;resource;condition;principal), joined by +. Expectations are:
 //
 //	Member=value    the result has it; * is a wildcard, and outer names may be left out
 //	no Member=value it does not
@@ -44,7 +44,7 @@ type script struct {
 	before func(action string, members []string) // called before a call of root to IAM that must succeed
 }
 
-// newScript starts a server with the senders root and other, the root of another account.
+// newScript starts a server with two callers: root, and other, the root of another account.
 func newScript(t *testing.T, env ...string) *script {
 	s := harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}, Env: env})
 	c := &script{t: t, server: s, vars: map[string]string{"root_key": s.AccessKey, "root_secret": s.SecretKey, "aws": "arn:aws:iam::aws:policy"}}
@@ -168,7 +168,7 @@ func (c *script) call(sender, action string, members []string) ([]string, error)
 	return flatten("", out[0]), err
 }
 
-// admin runs a command. The server notes a denial after it has answered, so "why" is tried for a while.
+// admin runs a command. The server records a denial after it has responded, so "why" is retried for a while.
 func (c *script) admin(args []string) ([]string, error) {
 	text, err := c.server.CLI(args...)
 	for end := time.Now().Add(testutil.Timeout); err != nil && args[1] == "why" && time.Now().Before(end); {
@@ -181,7 +181,7 @@ func (c *script) admin(args []string) ([]string, error) {
 	return flatten("", reflect.ValueOf(out)), err
 }
 
-// callEC2 does without the SDK, all of whose actions reflection would link into the test.
+// callEC2 avoids the SDK, because reflection would link all its EC2 actions into the test.
 func (c *script) callEC2(to wire.Target, action string, members []string) error {
 	reply, err := to.Query("ec2", c.expand("Version=2016-11-15&Action="+action+"&"+strings.Join(members, "&")))
 	if err != nil || reply.Status == http.StatusOK {

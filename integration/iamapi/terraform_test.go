@@ -10,7 +10,8 @@ import (
 )
 
 // TestTerraform applies a configuration of users, a group and a role with their keys, policies and members, an instance
-// profile, a provider and a key of KMS. It changes, imports and destroys it. Every plan in between is empty.
+// profile, an identity provider and a KMS key. It then changes, imports and destroys the resources. Every plan in
+// between must be empty.
 func TestTerraform(t *testing.T) {
 	s := harness.Start(t, harness.Options{Args: []string{"--hypervisor", "off"}})
 	tf := harness.NewTerraform(t, s, "testdata/iam.tf")

@@ -24,7 +24,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestWebIdentity exchanges the tokens of a provider for sessions, and attacks the exchange.
+// TestWebIdentity exchanges the tokens of an identity provider for sessions, and attacks the exchange.
 func TestWebIdentity(t *testing.T) {
 	c := newScript(t)
 	key, stranger, next := testutil.MustGet(rsa.GenerateKey(rand.Reader, 2048))(t), testutil.MustGet(rsa.GenerateKey(rand.Reader, 2048))(t), testutil.MustGet(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)

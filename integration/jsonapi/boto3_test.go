@@ -59,7 +59,7 @@ func TestAccounts(t *testing.T) { python(t, start(t), "boto3_accounts.py") }
 func TestIsolation(t *testing.T) { python(t, start(t), "boto3_isolation.py") }
 
 func TestRolesOfServices(t *testing.T) {
-	prefix := "j" + strconv.FormatInt(int64(36+os.Getpid()%1260), 36) // of this test's machines in libvirt
+	prefix := "j" + strconv.FormatInt(int64(36+os.Getpid()%1260), 36) // for the names of this test's VMs
 	python(t, harness.Start(t, harness.Options{Args: []string{"--hypervisor", "test", "--host-prefix", prefix}}), "boto3_roles.py")
 }
 

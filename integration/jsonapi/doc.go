@@ -1,3 +1,3 @@
-// Package jsonapi tests the services of the JSON protocol and the borders between accounts on the real server, by boto3.
-// It has no code of its own outside of tests.
+// Package jsonapi uses boto3 against the real server to test the services of the JSON protocol and the isolation of
+// accounts. It has only tests.
 package jsonapi

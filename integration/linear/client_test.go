@@ -38,7 +38,8 @@ func (r *recorder) add(op porcupine.Operation) {
 	r.history = append(r.history, op)
 }
 
-// client does random operations on a few keys. It remembers what it saw to have conditions that can hold.
+// client performs random operations on a few keys. It remembers the values that it saw, so that its conditions can be
+// true.
 type client struct {
 	*recorder
 	id   int
@@ -54,7 +55,7 @@ func newClient(r *recorder, t wire.Target, keys []string, seed uint64) *client {
 		keys: keys, seen: map[string]int{}}
 }
 
-// body carries its value in front; every third is too large to be kept inline.
+// body returns a body that begins with its value. Every third body is too large to be stored inline.
 func body(value int) []byte {
 	size := 40
 	if value%3 == 0 {
@@ -63,7 +64,7 @@ func body(value int) []byte {
 	return append(fmt.Appendf(nil, "%d ", value), bytes.Repeat([]byte{'.'}, size)...)
 }
 
-// etag is that of a value. Odd values of every five are written by multipart uploads.
+// etag returns the ETag of a value. Some values are written by multipart uploads, which have another kind of ETag.
 func etag(value int) string {
 	sum := md5.Sum(body(value))
 	if !multipart(value) {
@@ -75,8 +76,8 @@ func etag(value int) string {
 
 func multipart(value int) bool { return value%5 == 1 }
 
-// step does one operation and records it. It returns an error when the server gave an answer that is wrong in
-// itself, and errLost when there was none.
+// step performs and records one operation. It returns an error if the response is invalid regardless of the history,
+// and errLost if there was no response.
 func (c *client) step() error {
 	in := request{key: c.keys[c.rng.IntN(len(c.keys))]}
 	var r *wire.Request
@@ -113,7 +114,8 @@ func (c *client) step() error {
 	op.Return = c.now()
 	if err != nil {
 		if !errors.Is(err, wire.ErrNotSent) && in.kind != read {
-			// It may take effect at any later time, so it never returns, and its client goes on under another name.
+			// The operation may take effect at any later time, so it is recorded as never returning, and the client
+			// continues under a new ID.
 			op.Output = answer{outcome: unknown}
 			op.Return = int64(time.Hour)
 			c.add(op)
@@ -166,7 +168,7 @@ func (c *client) upload(path string, body []byte) (*wire.Request, error) {
 	return &wire.Request{Method: "POST", Path: path, Query: "uploadId=" + id, Body: []byte(doc)}, nil
 }
 
-// understand turns an answer into an outcome.
+// understand converts a reply into the output of an operation.
 func (c *client) understand(in request, reply *wire.Reply) (answer, error) {
 	wrong := fmt.Errorf("%s %s: %d %.300s", in.how, in.key, reply.Status, reply.Body)
 	conditional := in.ifNoneMatch || in.ifMatch != 0

@@ -113,7 +113,7 @@ func check(t *testing.T, history []porcupine.Operation) {
 	t.Errorf("the history is not linearizable: %v; see %s", result, file)
 }
 
-// TestModel makes sure that the checker would notice what it is there for.
+// TestModel checks that the model accepts linearizable histories and rejects the others.
 func TestModel(t *testing.T) {
 	put := func(v int) request { return request{kind: write, key: "k", value: v} }
 	create := func(v int) request { return request{kind: write, key: "k", value: v, ifNoneMatch: true} }

@@ -6,7 +6,7 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// kind is what a client asks for.
+// kind is the kind of an operation.
 type kind uint8
 
 const (
@@ -25,7 +25,7 @@ type request struct {
 	how         string
 }
 
-// answer is the output of an operation.
+// response is the output of an operation.
 type answer struct {
 	outcome outcome
 	value   int // of a read
@@ -35,12 +35,12 @@ type outcome uint8
 
 const (
 	done    outcome = iota
-	failed          // the condition did not hold: 412, or 404 for If-Match on nothing
+	failed          // the condition was false: 412, or 404 for If-Match on a missing key
 	refused         // 409: another request was faster; nothing happened
-	unknown         // no answer
+	unknown         // no response
 )
 
-// model is one key. Its state is the value it holds.
+// model returns the model of one key. The state is the key's value.
 func model() porcupine.Model {
 	m := porcupine.NondeterministicModel{
 		Partition: func(history []porcupine.Operation) [][]porcupine.Operation {
@@ -65,7 +65,7 @@ func model() porcupine.Model {
 	return m.ToModel()
 }
 
-// step gives the states that are possible after an operation, none when it cannot have ended so in this state.
+// step returns the possible states after an operation, or none if the output is impossible in the given state.
 func step(have int, in request, out answer) []any {
 	if in.kind == read {
 		if out.outcome == unknown || out.value == have {
@@ -83,7 +83,7 @@ func step(have int, in request, out answer) []any {
 	if in.kind == remove {
 		next = 0
 		if in.ifMatch != 0 && have == 0 && out.outcome == done {
-			return []any{0} // nothing to delete: Amazon calls that a success at times
+			return []any{0} // nothing to delete: Amazon sometimes reports success
 		}
 	}
 	switch out.outcome {

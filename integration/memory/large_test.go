@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestStart measures start-up on an empty folder and on one that was killed with data in it.
+// TestStart measures the start-up time with an empty data directory, and with the data of a server that was killed.
 func TestStart(t *testing.T) {
 	s, target := start(t, harness.Options{})
 	c := &wire.Client{Target: target}
@@ -25,7 +25,7 @@ func TestStart(t *testing.T) {
 	}
 	c.Close()
 	var best time.Duration
-	for try := 0; try < 5 || try < 25 && best > time.Second; try++ { // the best of a few: other work on the machine is not ours to measure
+	for try := 0; try < 5 || try < 25 && best > time.Second; try++ { // take the best of several runs, to exclude other load on the host
 		s.Kill()
 		begin := time.Now()
 		if err := s.Start(); err != nil {
@@ -85,7 +85,7 @@ func TestLargeTransfers(t *testing.T) {
 	}
 }
 
-// TestSlowUploads has 1,000 uploads under way at once, whose clients take their time. A server with little memory takes them all.
+// TestSlowUploads runs 1,000 slow uploads at once. A server with little memory must accept them all.
 func TestSlowUploads(t *testing.T) {
 	const clients, size, limit = 1000, 300_000, 600
 	s, target := start(t, harness.Options{Args: []string{"--memory-limit", "160MiB"}})

@@ -89,7 +89,7 @@ func same(status int, got io.Reader, want []byte) error {
 	}
 }
 
-// TestDrain stops a server under load: what was begun is finished, and the process ends in time with status 0.
+// TestDrain stops a server under load. Requests in progress are finished, and the process exits in time with status 0.
 func TestDrain(t *testing.T) {
 	s, target := start(t, harness.Options{})
 	c := &wire.Client{Target: target}

@@ -8,12 +8,12 @@ import (
 	"time"
 )
 
-// ErrNotSent marks a request that certainly was not carried out: there was no connection to send it over.
+// ErrNotSent marks a request that certainly was not executed, because no connection could be opened.
 var ErrNotSent = errors.New("request not sent")
 
-// Client sends requests one after the other over a kept-alive connection. It never retries: after an error it is
-// not known whether the request was carried out, and a test must know which is which. One goroutine uses it at a
-// time.
+// Client sends requests one after the other over a persistent connection. It never retries: after an error it is
+// unknown whether the request was executed, and tests must be able to tell such requests apart. A Client is not safe
+// for concurrent use.
 type Client struct {
 	Target  Target
 	Timeout time.Duration // of one request; 0 is 60 s
@@ -32,7 +32,7 @@ func (c *Client) Close() {
 	}
 }
 
-// Do signs r, sends it and reads the whole answer. An error means that no answer came.
+// Do signs and sends r and reads the whole response. An error means that no response arrived.
 func (c *Client) Do(r *Request) (*Reply, error) {
 	if c.signer == nil {
 		c.signer = c.Target.Signer()

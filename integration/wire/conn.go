@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// Target is where and as whom requests go.
+// Target is the endpoint and the credentials for requests.
 type Target struct {
 	Endpoint string // http://host:port or https://host:port
 	CAFile   string
@@ -58,7 +58,7 @@ func (t Target) Dial() (net.Conn, error) {
 	return tls.DialWithDialer(&d, "tcp", t.Host(), cfg)
 }
 
-// Reply is a whole answer.
+// Reply is a complete response.
 type Reply struct {
 	Status int
 	Header http.Header
@@ -78,8 +78,8 @@ func (r *Reply) Code() string {
 	return e.Code
 }
 
-// Do signs r with SigV4 unless it carries an Authorization header or a query signature, sends it over a connection
-// of its own and reads the answer.
+// Do signs r with SigV4 unless r carries an Authorization header or a query signature. It sends r over a new connection
+// and reads the response.
 func (t Target) Do(r *Request) (*Reply, error) {
 	if r.Get("Authorization") == "" && !strings.Contains(r.Query, "Signature=") {
 		if r.Host == "" {
@@ -90,7 +90,7 @@ func (t Target) Do(r *Request) (*Reply, error) {
 	return t.Send(r)
 }
 
-// Send writes r as it stands over a connection of its own and reads the answer.
+// Send writes r unchanged over a new connection and reads the response.
 func (t Target) Send(r *Request) (*Reply, error) {
 	conn, err := t.Dial()
 	if err != nil {
@@ -101,8 +101,8 @@ func (t Target) Send(r *Request) (*Reply, error) {
 		r.Host = t.Host()
 	}
 	_ = conn.SetDeadline(time.Now().Add(60 * time.Second))
-	// A server may answer and close before it has read a body it refuses: the answer counts then, not the failure
-	// to write.
+	// A server may respond and close the connection before it has read a body that it refuses. The response then takes
+	// precedence over the write error.
 	_, writeErr := conn.Write(append(r.AppendHead(nil), r.Body...))
 	reply, err := ReadReply(bufio.NewReader(conn), r.Method)
 	if err != nil && writeErr != nil {
@@ -111,7 +111,7 @@ func (t Target) Send(r *Request) (*Reply, error) {
 	return reply, err
 }
 
-// ReadReply reads one final answer; interim 1xx answers are passed over.
+// ReadReply reads one final response, and skips interim 1xx responses.
 func ReadReply(br *bufio.Reader, method string) (*Reply, error) {
 	for {
 		resp, err := http.ReadResponse(br, &http.Request{Method: method})
@@ -127,7 +127,7 @@ func ReadReply(br *bufio.Reader, method string) (*Reply, error) {
 	}
 }
 
-// DoLarge is Do for bodies that are better not copied: head and body are written one after the other.
+// DoLarge is like Do, but avoids copying the body by writing the header and the body separately.
 func (t Target) DoLarge(r *Request) (*Reply, error) {
 	conn, err := t.Dial()
 	if err != nil {
@@ -148,7 +148,7 @@ func (t Target) DoLarge(r *Request) (*Reply, error) {
 	return reply, err
 }
 
-// Stream signs and sends r, which has no body, and hands the answer's body to read as it comes.
+// Stream signs and sends r, which has no body, and passes the body of the response to read as a stream.
 func (t Target) Stream(r *Request, read func(status int, body io.Reader) error) error {
 	conn, err := t.Dial()
 	if err != nil {

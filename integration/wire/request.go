@@ -18,8 +18,8 @@ const (
 // Field is one header.
 type Field struct{ Name, Value string }
 
-// Request is a request as it will be written. Path and Query are written as they stand: whoever makes the request
-// escapes them, rightly or wrongly.
+// Request is a request as it will be written. Path and Query are written unchanged: the caller escapes them, correctly
+// or not.
 type Request struct {
 	Method  string
 	Host    string
@@ -58,7 +58,7 @@ func (r *Request) Get(name string) string {
 	return ""
 }
 
-// PayloadHash is what x-amz-content-sha256 says.
+// PayloadHash returns the value of x-amz-content-sha256.
 func (r *Request) PayloadHash() string {
 	if r.SHA256 != "" {
 		return r.SHA256

@@ -20,7 +20,7 @@ var subresources = []string{
 	"website",
 }
 
-// SignV2 adds Date and Authorization to r in the old way.
+// SignV2 signs r with Signature Version 2, by adding Date and Authorization.
 func (s *Signer) SignV2(r *Request, now time.Time) {
 	r.NoHash = true
 	date := now.UTC().Format("Mon, 02 Jan 2006 15:04:05 GMT")

@@ -60,8 +60,8 @@ func (s *Signer) SignV4(r *Request, now time.Time) string {
 	return sig
 }
 
-// PresignV4 puts the signature into the query, good for expires from now on. Headers of r are signed and must be
-// sent; the payload is unsigned.
+// PresignV4 puts the signature into the query, valid for expires from now on. Headers of r are signed and must be sent;
+// the payload is unsigned.
 func (s *Signer) PresignV4(r *Request, now time.Time, expires time.Duration) {
 	date := now.UTC().Format(stamp)
 	names := []string{"host"}

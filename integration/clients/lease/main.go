@@ -1,10 +1,11 @@
-// Command lease takes part in a contest for a lease of litestream, by litestream's own code, so that the test shows that
-// the lease works here and not only the conditional writes under it. It is a module of its own: litestream's
-// dependencies are not ours.
+// Command lease contends for a litestream lease with litestream's own code, so that the test covers the lease itself
+// and not only the underlying conditional writes. It is a separate module, to keep litestream's dependencies out of the
+// main module.
 //
 //	lease BUCKET PATH    endpoint, region and keys come from the environment, as the AWS SDK reads them
 //
-// It exits 0 after "ok" when at no moment two owners held the lease, and says what went wrong otherwise.
+// The command prints "ok" and exits with 0 if two owners never held the lease at once. Otherwise it prints what went
+// wrong.
 package main
 
 import (
@@ -98,7 +99,7 @@ func rules(ctx context.Context, leaser func(string, time.Duration) *lss3.Leaser)
 	return b.ReleaseLease(ctx, taken)
 }
 
-// contest lets many owners acquire and release; nobody may hold the lease while another one does.
+// contest lets many owners acquire and release the lease, and checks that two owners never hold it at once.
 func contest(ctx context.Context, leaser func(string, time.Duration) *lss3.Leaser) error {
 	const owners, turns = 8, 60
 	var holders, won atomic.Int32
