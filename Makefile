@@ -95,8 +95,8 @@ warm: setup ## launches of a warm image against cold ones, and a hundred warm in
 	$(GO) test -tags system,long,warm -timeout 40m -p 1 -run TestWarm -v ./integration/ec2 ./integration/cloudinit
 
 kills: setup ## kill -9 under load, KILLS times on one device and on three, with every acknowledged write read back; "make test-long" does so 25 times
-	$(GO) test -tags system,long -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS)
-	$(GO) test -tags system,long -timeout 2h -run 'TestKill$$' -v ./integration/crash -crash.rounds=$(KILLS) -crash.devices=3
+	$(GO) test -tags system,long -timeout 2h -run TestKillLosesNoAcknowledgedWrite -v ./integration/crash -crash.rounds=$(KILLS)
+	$(GO) test -tags system,long -timeout 2h -run TestKillLosesNoAcknowledgedWrite -v ./integration/crash -crash.rounds=$(KILLS) -crash.devices=3
 	$(GO) test -tags system,long -timeout 2h -v ./integration/linear -linear.length=$(KILLS)s -linear.kills=$(KILLS)
 	$(GO) test -tags system,long -timeout 2h -run TestVolumeActionsSurviveServerKills -v ./integration/ec2 -disk.stages
 

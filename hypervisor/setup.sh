@@ -1,7 +1,7 @@
 #!/bin/sh
-# Gets a Debian machine ready to run virtual machines: installs libvirt, qemu and what belongs to them, and starts the
-# daemons, by systemd or, where there is none (containers), by hand. Needs root. Run it again at any time: what is there is
-# left alone. Ends with an error and a reason when machines are impossible here.
+# Prepares a Debian host to run VMs: installs libvirt, qemu and their companions, and starts the daemons, with systemd
+# or, in containers without systemd, directly. The script needs root. It can be run again at any time, and leaves
+# installed things alone. It fails with a reason if the host cannot run VMs.
 set -eu
 
 say() { printf 'vm setup: %s\n' "$*"; }
@@ -26,8 +26,8 @@ if [ -n "$missing" ]; then
 	apt-get -o Acquire::Retries=3 install -y -qq --no-install-recommends $missing >/dev/null || fail "apt-get install failed"
 fi
 
-# Containers lack what udev makes elsewhere. With rights other than these on /dev/kvm libvirt probes the emulator anew
-# for every question, which takes seconds each time.
+# Containers lack what udev sets up elsewhere. With other permissions on /dev/kvm, libvirt probes the emulator again
+# for every request, which takes seconds each time.
 if [ ! -e /dev/net/tun ]; then
 	mkdir -p /dev/net
 	mknod -m 666 /dev/net/tun c 10 200 || fail "no tap devices: /dev/net/tun is missing"
@@ -37,16 +37,16 @@ if [ -c /dev/kvm ] && getent group kvm >/dev/null; then
 fi
 
 socket=/var/run/libvirt/libvirt-sock
-answers() {
+responds() {
 	[ -S "$socket" ] || return 1
-	# virsh comes with libvirt-clients, which is not needed otherwise; without it a daemon that runs is answer enough.
+	# virsh comes with libvirt-clients, which is not needed otherwise; without virsh, a running daemon is enough.
 	if command -v virsh >/dev/null; then
 		virsh -q -c qemu:///system version >/dev/null 2>&1
 	else
 		pgrep -x libvirtd >/dev/null
 	fi
 }
-if ! answers; then
+if ! responds; then
 	if [ -d /run/systemd/system ]; then
 		say "systemctl start libvirtd"
 		systemctl start virtlogd.socket libvirtd || fail "libvirtd does not start; see journalctl -u libvirtd"
@@ -56,9 +56,9 @@ if ! answers; then
 		pgrep -x libvirtd >/dev/null || libvirtd -d || fail "libvirtd does not start; see /var/log/libvirt"
 	fi
 	n=0
-	until answers; do
+	until responds; do
 		n=$((n + 1))
-		[ $n -le 60 ] || fail "libvirtd does not answer at $socket"
+		[ $n -le 60 ] || fail "libvirtd does not respond at $socket"
 		sleep 0.5
 	done
 fi

@@ -114,7 +114,7 @@ func (f *Fence) dial(ctx context.Context, start bool) (net.Conn, error) {
 		return nil, err
 	}
 	defer dir.Close()
-	socket := fmt.Sprintf("/proc/self/fd/%d/socket", dir.Fd()) // the folder's own path may be too long for a socket
+	socket := fmt.Sprintf("/proc/self/fd/%d/socket", dir.Fd()) // the directory's own path may be too long for a socket
 	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
 	if start && absent(err) {
 		if err := f.start(socket); err != nil {
@@ -161,7 +161,7 @@ func (f *Fence) start(socket string) error {
 func call(c net.Conn, r request) error {
 	var problem string
 	if err := errors.Join(c.SetDeadline(time.Now().Add(callLimit)), json.NewEncoder(c).Encode(r), json.NewDecoder(c).Decode(&problem)); err != nil {
-		return fmt.Errorf("fence: the keeper does not answer: %w", err)
+		return fmt.Errorf("fence: the keeper does not respond: %w", err)
 	}
 	if problem != "" {
 		return fmt.Errorf("fence: %s", problem)

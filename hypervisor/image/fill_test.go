@@ -68,7 +68,7 @@ func serve(t *testing.T, export nbd.Export) string {
 
 // A layer on top of an export reads the export's bytes or fails. After an interrupted and resumed Fill, the layer has
 // those bytes and its own earlier writes.
-func TestFill(t *testing.T) {
+func TestFillResumesAndKeepsEarlierWrites(t *testing.T) {
 	ctx := t.Context()
 	d := &hypervisor.Disk{Path: filepath.Join(t.TempDir(), "disk"), Format: hypervisor.QCOW2,
 		Backing: &hypervisor.Backing{Path: serve(t, blocks("a\x00b!")), Format: hypervisor.Raw, Export: "snapshot"}}
@@ -110,7 +110,7 @@ func TestFill(t *testing.T) {
 }
 
 // A snapshot is restored onto zeros, so a new encrypted raw disk must read as zeros.
-func TestEncryptedRawDisk(t *testing.T) {
+func TestEncryptedRawDiskStartsAsZeros(t *testing.T) {
 	d := &hypervisor.Disk{Path: filepath.Join(t.TempDir(), "disk"), Format: hypervisor.Raw, Key: "secret", Shareable: true}
 	err := image.CreateLayer(t.Context(), d, block)
 	for try := 0; err != nil && try < 10; try++ { // as the agent does: qemu-img gives up if it cannot time the derivation of the key

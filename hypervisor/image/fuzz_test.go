@@ -33,7 +33,7 @@ func FuzzRead(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		info, err := image.Read(bytes.NewReader(body), int64(len(body)))
 		if err == nil && (info.VirtualSize <= 0 || info.VirtualSize > image.MaxVirtualSize || info.Format == "") {
-			t.Errorf("%+v", info)
+			t.Errorf("Read accepted %+v, want a format and a size within the limit", info)
 		}
 	})
 }

@@ -38,8 +38,8 @@ func source(t *testing.T, dir string) (string, []byte) {
 	return write(t, filepath.Join(dir, "source.raw"), body), body
 }
 
-// TestFormats inspects and converts an image of each format, created by qemu-img.
-func TestFormats(t *testing.T) {
+// TestEveryFormatIsInspectedAndConverted inspects and converts an image of each format, created by qemu-img.
+func TestEveryFormatIsInspectedAndConverted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	raw, body := source(t, dir)
@@ -87,9 +87,9 @@ func TestFormats(t *testing.T) {
 	}
 }
 
-// TestVirtualBoxVHD converts a VHD as VirtualBox creates it: the footer has the exact size, and a geometry that is
+// TestVirtualBoxVHDKeepsItsFullSize converts a VHD as VirtualBox creates it: the footer has the exact size, and a geometry that is
 // rounded down.
-func TestVirtualBoxVHD(t *testing.T) {
+func TestVirtualBoxVHDKeepsItsFullSize(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []string{"dynamic", "fixed"} {
 		dir := t.TempDir()
@@ -126,8 +126,8 @@ func TestVirtualBoxVHD(t *testing.T) {
 	}
 }
 
-// TestHostile offers images that would read other files of the host or exhaust its memory.
-func TestHostile(t *testing.T) {
+// TestHostileImagesAreRefused offers images that would read other files of the host or exhaust its memory.
+func TestHostileImagesAreRefused(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := func(name string) string { return filepath.Join(dir, name) }
@@ -173,7 +173,7 @@ func TestHostile(t *testing.T) {
 	write(t, path("empty.raw"), nil)
 	write(t, path("disk.raw.gz"), []byte("\x1f\x8b\x08 and so on"))
 	write(t, path("page.html"), []byte("<!DOCTYPE html><title>Not found</title>"))
-	if err := os.Mkdir(path("folder"), 0o755); err != nil {
+	if err := os.Mkdir(path("directory"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	for name, want := range map[string]error{
@@ -181,7 +181,7 @@ func TestHostile(t *testing.T) {
 		"flat.vmdk": image.ErrReference, "descriptor.vmdk": image.ErrReference, "diff.vhd": image.ErrReference,
 		"corrupt.qcow2": image.ErrFormat, "features.qcow2": image.ErrFormat, "encrypted.qcow2": image.ErrFormat, "version.qcow2": image.ErrFormat,
 		"cut.qcow2": image.ErrFormat, "clusters.qcow2": image.ErrFormat, "lost.qcow2": image.ErrFormat, "odd.raw": image.ErrFormat,
-		"empty.raw": image.ErrFormat, "disk.raw.gz": image.ErrFormat, "page.html": image.ErrFormat, "folder": image.ErrFormat,
+		"empty.raw": image.ErrFormat, "disk.raw.gz": image.ErrFormat, "page.html": image.ErrFormat, "directory": image.ErrFormat,
 		"huge.qcow2": image.ErrTooLarge, "60TiB.qcow2": image.ErrTooLarge, "60TiB.vhd": image.ErrTooLarge, "tables.qcow2": image.ErrTooLarge,
 		"small clusters.qcow2": image.ErrTooLarge, "refcounts.qcow2": image.ErrTooLarge, "snapshots.qcow2": image.ErrTooLarge, "none": fs.ErrNotExist,
 	} {

@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
 
-func TestCutOff(t *testing.T) {
+func TestTruncatedImagesAreRefused(t *testing.T) {
 	dir, body := t.TempDir(), make([]byte, 2<<20)
 	rand.NewChaCha8([32]byte{}).Read(body)
 	for i := range body {

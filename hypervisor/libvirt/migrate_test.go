@@ -71,11 +71,11 @@ func TestMigrationLosesNoWrite(t *testing.T) {
 		defer rw.Close()
 		defer context.AfterFunc(ctx, func() { rw.Close() })()
 		must(d.Resume(ctx, s.Name))
-		for said := []byte(nil); !bytes.HasSuffix(said, []byte("..")); {
+		for output := []byte(nil); !bytes.HasSuffix(output, []byte("..")); {
 			var c [1]byte
 			_, err := rw.Read(c[:])
-			if said = append(said, c[0]); err != nil || c[0] == 'X' {
-				t.Fatalf("the guest says %q: %v", said, err)
+			if output = append(output, c[0]); err != nil || c[0] == 'X' {
+				t.Fatalf("the guest says %q: %v", output, err)
 			}
 		}
 	}

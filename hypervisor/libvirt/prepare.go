@@ -44,7 +44,7 @@ func (d *Driver) Prepare(ctx context.Context, dir string) error {
 				dir, hypervisor.ErrUnavailable, uid, at, err)
 		}
 		if changed {
-			d.cfg.Log.Info("let the emulator's user pass through a folder", "folder", at, "uid", uid)
+			d.cfg.Log.Info("let the emulator's user traverse a directory", "directory", at, "uid", uid)
 		}
 		if at == filepath.Dir(at) {
 			return nil

@@ -114,9 +114,9 @@ func (p *proxy) hear(yes bool) {
 	p.mu.Unlock()
 }
 
-// TestReconnect makes the daemon unreachable, and checks that calls report it. When the daemon is back, calls work
+// TestDriverReconnectsToTheDaemon makes the daemon unreachable, and checks that calls report it. When the daemon is back, calls work
 // again, the VMs still run, and watchers get an EventResync.
-func TestReconnect(t *testing.T) {
+func TestDriverReconnectsToTheDaemon(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute) // for the whole test, on a busy host
 	defer cancel()
@@ -210,8 +210,8 @@ func TestReconnect(t *testing.T) {
 	}
 }
 
-// TestNoDaemon checks that the error names the missing daemon.
-func TestNoDaemon(t *testing.T) {
+// TestOpenReportsAMissingDaemon checks that the error names the missing daemon.
+func TestOpenReportsAMissingDaemon(t *testing.T) {
 	t.Parallel()
 	_, err := libvirt.Open(t.Context(), libvirt.Config{Owner: "nobody", Socket: "/nonexistent/libvirt-sock"})
 	if !errors.Is(err, hypervisor.ErrUnavailable) {

@@ -20,9 +20,9 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor/image"
 )
 
-// TestTinyImage boots the tiny image from its own disk, as an instance does: an overlay that is larger than the image,
+// TestTinyImageBootsFromItsDisk boots the tiny image from its own disk, as an instance does: an overlay that is larger than the image,
 // on a shared base. Data written to the disk survives a restart.
-func TestTinyImage(t *testing.T) {
+func TestTinyImageBootsFromItsDisk(t *testing.T) {
 	t.Parallel()
 	img, err := tiny()
 	if err != nil {
@@ -103,7 +103,7 @@ func TestTinyImage(t *testing.T) {
 	balloon := func(kib string) {
 		t.Helper()
 		if out, err := exec.Command("virsh", "-c", "qemu:///system", "setmem", s.Name, kib, "--live").CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
+			t.Fatalf("virsh setmem: %v: %s", err, out)
 		}
 	}
 	c.send("had=" + total + "; echo coun''ted\n")
@@ -196,10 +196,10 @@ func (c *terminal) wait(text string) {
 			c.mu.Unlock()
 			return
 		}
-		said := c.b.String()
+		output := c.b.String()
 		c.mu.Unlock()
 		if time.Now().After(end) {
-			c.t.Fatalf("console: no %q in\n%s", text, said)
+			c.t.Fatalf("console: no %q in\n%s", text, output)
 		}
 	}
 }

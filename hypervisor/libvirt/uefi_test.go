@@ -15,9 +15,9 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// TestUnsignedUEFI boots an unsigned program from a UEFI disk. Secure Boot is off, as on EC2 for images without keys
+// TestUnsignedUEFILoaderBoots boots an unsigned program from a UEFI disk. Secure Boot is off, as on EC2 for images without keys
 // (EC2 User Guide, "UEFI Secure Boot": "by default, UEFI Secure Boot is deactivated").
-func TestUnsignedUEFI(t *testing.T) {
+func TestUnsignedUEFILoaderBoots(t *testing.T) {
 	t.Parallel()
 	img, err := tiny()
 	if err != nil {

@@ -82,14 +82,14 @@ func runWith(ctx context.Context, dir string, env []string, name string, args ..
 		if ctx.Err() != nil {
 			err = ctx.Err()
 		}
-		said := strings.TrimSpace(errs.String())
-		if said == "" {
-			said = strings.TrimSpace(out.String())
+		output := strings.TrimSpace(errs.String())
+		if output == "" {
+			output = strings.TrimSpace(out.String())
 		}
-		if len(said) > 500 {
-			said = "…" + said[len(said)-500:]
+		if len(output) > 500 {
+			output = "…" + output[len(output)-500:]
 		}
-		return "", fmt.Errorf("%s: %w: %s", filepath.Base(name), err, said)
+		return "", fmt.Errorf("%s: %w: %s", filepath.Base(name), err, output)
 	}
 	return out.String(), nil
 }

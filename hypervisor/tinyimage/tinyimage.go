@@ -6,7 +6,7 @@
 //
 // # Guarantees
 //
-//   - Nothing is installed or mounted: packages are unpacked to a folder, and the disk is written as a file. So neither
+//   - Nothing is installed or mounted: packages are unpacked to a directory, and the disk is written as a file. So neither
 //     root permissions nor a loop device are needed.
 //   - Build is atomic: the image that it returns is complete. It makes no new image if there is one from the same sources.
 //
@@ -37,7 +37,7 @@ var guest embed.FS
 
 // Config holds the settings of Build.
 type Config struct {
-	// Dir is the folder for the image, the packages and temporary files. Keep it to reuse the image.
+	// Dir is the directory for the image, the packages and temporary files. Keep it to reuse the image.
 	Dir string
 	// Log receives the progress.
 	Log *slog.Logger
@@ -128,7 +128,7 @@ func sourceVersion() (string, error) {
 type build struct {
 	dir, work string
 	log       *slog.Logger
-	unpacked  string // folder with the files of the packages
+	unpacked  string // directory with the files of the packages
 }
 
 func (b *build) run(ctx context.Context) error {

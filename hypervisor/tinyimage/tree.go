@@ -66,7 +66,7 @@ func (t *tree) names() []string {
 	for n := range t.files {
 		names = append(names, n)
 	}
-	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(a, b) }) // folders come before their content
+	slices.SortFunc(names, func(a, b string) int { return cmp.Compare(a, b) }) // directories come before their content
 	return names
 }
 
@@ -108,7 +108,7 @@ func (t *tree) cpio() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-// write writes the tree to a folder of the host. The files belong to the user of the process; see owners.
+// write writes the tree to a directory of the host. The files belong to the user of the process; see owners.
 func (t *tree) write(dir string) error {
 	for _, n := range t.names() {
 		f, to := t.files[n], filepath.Join(dir, filepath.FromSlash(n))

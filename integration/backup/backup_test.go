@@ -68,8 +68,8 @@ func content(key string, size int) []byte {
 	return harness.Bytes(seed, size)
 }
 
-// answered returns the writes that have been acknowledged so far.
-func (l *load) answered() map[string]int {
+// acknowledged returns the writes that have been acknowledged so far.
+func (l *load) acknowledged() map[string]int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m := map[string]int{}
@@ -80,7 +80,7 @@ func (l *load) answered() map[string]int {
 }
 
 // check verifies that every write acknowledged before the backup exists, and that all other objects are complete.
-func check(t *testing.T, c *s3.Client, answered map[string]int) {
+func check(t *testing.T, c *s3.Client, acknowledged map[string]int) {
 	t.Helper()
 	pages := s3.NewListObjectsV2Paginator(c, &s3.ListObjectsV2Input{Bucket: aws.String("load")})
 	found := 0
@@ -90,7 +90,7 @@ func check(t *testing.T, c *s3.Client, answered map[string]int) {
 		for _, o := range page.Contents {
 			out, err := c.GetObject(t.Context(), &s3.GetObjectInput{Bucket: aws.String("load"), Key: o.Key})
 			if err != nil {
-				t.Errorf("%s: %v", *o.Key, err)
+				t.Errorf("GetObject %s after the restore: %v", *o.Key, err)
 				continue
 			}
 			body, err := io.ReadAll(out.Body)
@@ -98,13 +98,13 @@ func check(t *testing.T, c *s3.Client, answered map[string]int) {
 			if !bytes.Equal(body, content(*o.Key, len(body))) {
 				t.Errorf("%s came back different", *o.Key)
 			}
-			if size, ok := answered[*o.Key]; ok && size == len(body) {
+			if size, ok := acknowledged[*o.Key]; ok && size == len(body) {
 				found++
 			}
 		}
 	}
-	if found != len(answered) {
-		t.Errorf("%d of %d objects that were answered before the backup are there", found, len(answered))
+	if found != len(acknowledged) {
+		t.Errorf("%d of %d objects that were acknowledged before the backup are there", found, len(acknowledged))
 	}
 }
 
@@ -123,8 +123,8 @@ func list(t *testing.T, env []string, place string) (all []listed) {
 	return all
 }
 
-// TestBucket stores the backups of a stopped server in a bucket of another server, without the encryption keys.
-func TestBucket(t *testing.T) {
+// TestBackupToABucketIsRestored stores the backups of a stopped server in a bucket of another server, without the encryption keys.
+func TestBackupToABucketIsRestored(t *testing.T) {
 	s, vault := harness.Start(t, harness.Options{Alone: true}), harness.Start(t, harness.Options{TLS: true})
 	fill(t, s)
 	before := describe(t, client(t, s))
@@ -139,7 +139,7 @@ func TestBucket(t *testing.T) {
 	}
 	_, err = aureole(t, env, "backup", "s3://backups/a", "--data", s.Data[0])
 	if code := exitCode(err); code != 2 || !strings.Contains(err.Error(), "--keys none") {
-		t.Errorf("nothing was said of the keys: %v", err)
+		t.Errorf("got %v, want an error that mentions the keys", err)
 	}
 	makeBucket(t, vault, "backups")
 	for range 2 {
@@ -154,7 +154,7 @@ func TestBucket(t *testing.T) {
 	_, err = aureole(t, env, "backup", "verify", "s3://backups/a")
 	testutil.Must(t, err)
 
-	to := folders(t, 1)
+	to := directories(t, 1)
 	if _, err := aureole(t, env, "restore", "s3://backups/a", "--data", to[0]); err == nil || !strings.Contains(err.Error(), "--node-key") {
 		t.Errorf("without keys: %v", err)
 	}

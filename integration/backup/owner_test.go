@@ -17,7 +17,7 @@ import (
 
 // Root may back up a running server of another user. In the directory of a stopped server, root would leave files that
 // the server cannot link into its snapshots, so later backups would lack the data in those files.
-func TestStoppedServerOfAnotherUser(t *testing.T) {
+func TestStoppedServerOfAnotherUserIsRefused(t *testing.T) {
 	s := harness.Start(t, harness.Options{Alone: true})
 	const user = 65534
 	place := filepath.Join(t.TempDir(), "backups")
@@ -34,7 +34,7 @@ func TestStoppedServerOfAnotherUser(t *testing.T) {
 	before := names()
 	for _, args := range [][]string{{"backup", place, "--data", s.Data[0], "--keys", "none"}, {"repair", s.Data[0]}} {
 		if out, err := aureole(t, nil, args...); err == nil || !strings.Contains(out, "belongs to user 65534") || !strings.Contains(out, "run it as the user that owns the directory") {
-			t.Errorf("%s: %v %s", args[0], err, out)
+			t.Errorf("aureole %s: error %v, output %q; want a refusal that names the owner", args[0], err, out)
 		}
 	}
 	if after := names(); !slices.Equal(after, before) {

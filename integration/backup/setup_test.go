@@ -180,7 +180,7 @@ func describe(t *testing.T, c *s3.Client) string {
 			}
 			out, err := c.GetObject(ctx, in)
 			if err != nil {
-				t.Errorf("%s %s: %v", *bucket, *v.Key, err)
+				t.Errorf("GetObject %s/%s: %v", *bucket, *v.Key, err)
 				continue
 			}
 			h := sha256.New()
@@ -236,18 +236,18 @@ func same(t *testing.T, want, have string) {
 }
 
 // restart restarts s with other data directories.
-func restart(t *testing.T, s *harness.Server, folders ...string) {
+func restart(t *testing.T, s *harness.Server, directories ...string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if s.Running() {
 		testutil.Must(t, s.Stop(ctx))
 	}
-	s.SetData(folders...)
+	s.SetData(directories...)
 	testutil.Must(t, s.Start())
 }
 
-func folders(t *testing.T, n int) (all []string) {
+func directories(t *testing.T, n int) (all []string) {
 	dir := t.TempDir()
 	for i := range n {
 		all = append(all, filepath.Join(dir, fmt.Sprint("restored", i+1)))

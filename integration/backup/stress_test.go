@@ -21,9 +21,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestKilled kills backups and restores at random moments. The last good backup stays valid, no server starts on an
+// TestKilledBackupsAndRestoresResume kills backups and restores at random moments. The last good backup stays valid, no server starts on an
 // incomplete restore, and running the same command again finishes the work.
-func TestKilled(t *testing.T) {
+func TestKilledBackupsAndRestoresResume(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 2})
 	fill(t, s)
 	before := describe(t, client(t, s))
@@ -56,7 +56,7 @@ func TestKilled(t *testing.T) {
 	noSnapshots(t, s)
 
 	for _, want := range []struct{ id, state string }{{first.ID, before}, {last[len(last)-1].ID, now}} {
-		to := folders(t, 2)
+		to := directories(t, 2)
 		restore := []string{"restore", place, "--id", want.id, "--data", to[0], "--data", to[1]}
 		for range 4 {
 			kill(time.Duration(50+rand.IntN(600))*time.Millisecond, restore...)
@@ -76,8 +76,8 @@ func TestKilled(t *testing.T) {
 	}
 }
 
-// TestUnderLoad backs up three devices during writes, deletions and compactions, and restores onto two devices.
-func TestUnderLoad(t *testing.T) {
+// TestBackupUnderLoadHasAcknowledgedWrites backs up three devices during writes, deletions and compactions, and restores onto two devices.
+func TestBackupUnderLoadHasAcknowledgedWrites(t *testing.T) {
 	s := harness.Start(t, harness.Options{Devices: 3, Args: []string{"--delete-grace", "1ms"}})
 	c := client(t, s)
 	user := fill(t, s)
@@ -96,7 +96,7 @@ func TestUnderLoad(t *testing.T) {
 			}
 		}
 	})
-	answered := l.answered()
+	acknowledged := l.acknowledged()
 	_, err := aureole(t, env, "backup", place, "--data", s.Data[0], "--rate", "0")
 	testutil.Must(t, err)
 	l.stop.Store(true)
@@ -112,13 +112,13 @@ func TestUnderLoad(t *testing.T) {
 	noSnapshots(t, s)
 
 	// Restore the first backup, first with a wrong passphrase and then with the right one.
-	to := folders(t, 2)
+	to := directories(t, 2)
 	args := []string{"restore", place, "--id", all[0].ID, "--data", to[0], "--data", to[1]}
 	if _, err := aureole(t, []string{"AUREOLE_BACKUP_PASSPHRASE=wrong"}, args...); err == nil || !strings.Contains(err.Error(), "passphrase") {
 		t.Errorf("wrong passphrase: %v", err)
 	}
 	if _, err := os.Stat(to[0]); !errors.Is(err, fs.ErrNotExist) {
-		t.Error("a refused restore made a folder")
+		t.Error("a refused restore created a directory")
 	}
 	_, err = aureole(t, env, args...)
 	testutil.Must(t, err)
@@ -128,7 +128,7 @@ func TestUnderLoad(t *testing.T) {
 	restart(t, s, to...)
 	c = client(t, s)
 	same(t, before, describe(t, c))
-	check(t, c, answered)
+	check(t, c, acknowledged)
 	if _, err := client(t, s, user...).ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: aws.String("plain")}); err != nil {
 		t.Errorf("the user's key: %v", err)
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestChunked sends broken aws-chunked bodies in every streaming form, both small bodies that are stored inline and
+// TestBrokenChunkedBodiesAreRefused sends broken aws-chunked bodies in every streaming form, both small bodies that are stored inline and
 // large ones.
-func TestChunked(t *testing.T) {
+func TestBrokenChunkedBodiesAreRefused(t *testing.T) {
 	u := start(t)
 	crc := func(b []byte) *wire.Field {
 		return &wire.Field{Name: "x-amz-checksum-crc32", Value: base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, crc32.ChecksumIEEE(b)))}
@@ -137,7 +137,7 @@ func TestChunked(t *testing.T) {
 					t.Fatal(err)
 				}
 				if reply.Status != 200 {
-					t.Fatalf("%d %s", reply.Status, reply.Body)
+					t.Fatalf("unbroken chunked PUT: got %d %s, want 200", reply.Status, reply.Body)
 				}
 				got := u.ok(&wire.Request{Method: "GET", Path: "/" + bucket + "/good"})
 				if !bytes.Equal(got.Body, body) {

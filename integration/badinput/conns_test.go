@@ -29,8 +29,8 @@ func (u *suite) signedPut(key string, body []byte, headers ...wire.Field) *wire.
 	return r
 }
 
-// TestFraming sends requests that violate HTTP itself.
-func TestFraming(t *testing.T) {
+// TestBrokenHTTPFramingIsRefused sends requests that violate HTTP itself.
+func TestBrokenHTTPFramingIsRefused(t *testing.T) {
 	u := start(t)
 	for _, size := range []int{100, 500_000} {
 		t.Run(fmt.Sprintf("body cut short of %d", size), func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestFraming(t *testing.T) {
 		}
 		// The first five bytes complete a valid request; the remaining bytes are an invalid second request.
 		if reply.Status != 200 {
-			t.Fatalf("%d %s", reply.Status, reply.Body)
+			t.Fatalf("PUT with bytes after its body: got %d %s, want 200", reply.Status, reply.Body)
 		}
 		if reply, err = wire.ReadReply(br, "GET"); err != nil {
 			t.Fatal(err)
@@ -98,7 +98,7 @@ func TestFraming(t *testing.T) {
 		refused(403, "InvalidAccessKeyId").check(t, reply)
 		_ = conn.SetDeadline(time.Now().Add(2 * time.Second))
 		if second, err := wire.ReadReply(br, "PUT"); err == nil {
-			t.Errorf("the refused body was answered: %d %s", second.Status, second.Body)
+			t.Errorf("the refused body was served as a request: %d %s", second.Status, second.Body)
 		}
 	})
 	u.brokenHeads()
@@ -117,12 +117,12 @@ func TestFraming(t *testing.T) {
 			}
 			if !good {
 				if !strings.Contains(line, " 403 ") {
-					t.Errorf("a bad signature is answered by %q before the body", line)
+					t.Errorf("a bad signature got the response %q before the body", line)
 				}
 				continue
 			}
 			if !strings.Contains(line, " 100 ") {
-				t.Fatalf("a good request is answered by %q before the body", line)
+				t.Fatalf("a good request got the response %q before the body", line)
 			}
 			br.ReadString('\n')
 			conn.Write(r.Body)

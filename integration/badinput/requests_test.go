@@ -17,8 +17,8 @@ func md5Of(b []byte) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// TestRefused sends complete, correctly framed requests with invalid content.
-func TestRefused(t *testing.T) {
+// TestInvalidRequestsAreRefused sends complete, correctly framed requests with invalid content.
+func TestInvalidRequestsAreRefused(t *testing.T) {
 	u := start(t)
 	small, large := []byte("hello"), harness.Bytes(1, 300_000)
 	object := "/" + bucket + "/object"

@@ -16,9 +16,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestSlowClients holds connections open in every state that a client can leave them in. The server must keep serving
+// TestSlowClientsDoNotBlockOthers holds connections open in every state that a client can leave them in. The server must keep serving
 // other clients, close stalled connections, and finish requests that make slow progress.
-func TestSlowClients(t *testing.T) {
+func TestSlowClientsDoNotBlockOthers(t *testing.T) {
 	u := start(t)
 	big := harness.Bytes(9, 32<<20)
 	u.ok(&wire.Request{Method: "PUT", Path: "/" + bucket + "/big", Body: big})

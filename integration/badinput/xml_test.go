@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestXML sends broken, hostile and oversized documents to every operation that reads one.
-func TestXML(t *testing.T) {
+// TestBadXMLDocumentsAreRefused sends broken, hostile and oversized documents to every operation that reads one.
+func TestBadXMLDocumentsAreRefused(t *testing.T) {
 	u := start(t)
 	up := u.ok(&wire.Request{Method: "POST", Path: "/" + bucket + "/mp", Query: "uploads="})
 	_, rest, _ := bytes.Cut(up.Body, []byte("<UploadId>"))
@@ -104,7 +104,7 @@ func TestXML(t *testing.T) {
 		}
 		// Amazon requires a digest; Aureole accepts the signed hash of the body instead. See docs/s3-compatibility.md.
 		if reply.Status != 200 {
-			t.Errorf("%d %s", reply.Status, reply.Body)
+			t.Errorf("request with a signed hash instead of a digest: got %d %s, want 200", reply.Status, reply.Body)
 		}
 	})
 	reply, err := u.Do(&wire.Request{Method: "HEAD", Path: "/xml-never-made"})
@@ -117,9 +117,9 @@ func TestXML(t *testing.T) {
 	u.unharmed()
 }
 
-// TestSubresources requests subresources that are not implemented. The server must not treat such a request as the
+// TestSubresourcesAreNotTakenForPlainOperations requests subresources that are not implemented. The server must not treat such a request as the
 // plain operation with the same method.
-func TestSubresources(t *testing.T) {
+func TestSubresourcesAreNotTakenForPlainOperations(t *testing.T) {
 	u := start(t)
 	other := "/subresources"
 	u.ok(&wire.Request{Method: "PUT", Path: other})
@@ -153,7 +153,7 @@ func TestSubresources(t *testing.T) {
 						t.Fatal(err)
 					}
 					if reply.Status >= 500 && reply.Status != 501 || reply.Status >= 400 && reply.Code() == "" {
-						t.Errorf("%d %s", reply.Status, reply.Body)
+						t.Errorf("subresource request: got %d %s, want success, or a 4xx or 501 with an error code", reply.Status, reply.Body)
 					}
 					if method == "PUT" && reply.Status < 300 {
 						t.Errorf("junk was accepted as a configuration: %d", reply.Status)
@@ -162,7 +162,7 @@ func TestSubresources(t *testing.T) {
 					// does not define.
 					onlyPut := strings.HasPrefix(q, "metadata") && strings.HasSuffix(q, "Table") && q != "metadataTable"
 					if method == "GET" && !onlyPut && (bytes.Contains(reply.Body, []byte("<ListBucketResult")) || string(reply.Body) == "kept") {
-						t.Errorf("answered as the plain operation: %.200s", reply.Body)
+						t.Errorf("served as the plain operation: %.200s", reply.Body)
 					}
 				})
 			}

@@ -92,11 +92,11 @@ func (c *client) remove(bucket, key string) error {
 
 // want sends the request. It returns an error with the response if the status is not the expected one.
 func (c *client) want(status int, sink func([]byte) error) error {
-	var said []byte
+	var output []byte
 	var sinkErr error
 	a, err := c.do(func(b []byte) error {
-		if len(said) < 500 {
-			said = append(said, b[:min(len(b), 500)]...)
+		if len(output) < 500 {
+			output = append(output, b[:min(len(b), 500)]...)
 		}
 		if sink != nil && sinkErr == nil {
 			sinkErr = sink(b)
@@ -107,7 +107,7 @@ func (c *client) want(status int, sink func([]byte) error) error {
 	case err != nil:
 		return fmt.Errorf("%s %s: %w", c.req.Method, c.req.Path, err)
 	case a.status != status:
-		return fmt.Errorf("%s %s?%s: status %d: %s", c.req.Method, c.req.Path, c.req.Query, a.status, said)
+		return fmt.Errorf("%s %s?%s: status %d: %s", c.req.Method, c.req.Path, c.req.Query, a.status, output)
 	case sinkErr != nil:
 		return fmt.Errorf("%s %s: %w", c.req.Method, c.req.Path, sinkErr)
 	}
@@ -118,11 +118,11 @@ func (c *client) want(status int, sink func([]byte) error) error {
 func multipart(clients []*client, bucket, key string, part payload, parts int) error {
 	first := clients[0]
 	first.reset("POST", "/"+bucket+"/"+key, "uploads=").SHA256 = wire.EmptySHA256
-	var answer bytes.Buffer
-	if err := first.want(200, func(b []byte) error { _, err := answer.Write(b); return err }); err != nil {
+	var response bytes.Buffer
+	if err := first.want(200, func(b []byte) error { _, err := response.Write(b); return err }); err != nil {
 		return err
 	}
-	id := between(answer.Bytes(), "<UploadId>", "</UploadId>")
+	id := between(response.Bytes(), "<UploadId>", "</UploadId>")
 	if id == "" {
 		return errors.New("no upload id")
 	}
@@ -163,12 +163,12 @@ func multipart(clients []*client, bucket, key string, part payload, parts int) e
 	io.WriteString(&list, "</CompleteMultipartUpload>")
 	r := first.reset("POST", "/"+bucket+"/"+key, "uploadId="+wire.Escape(id, false))
 	r.Body = list.Bytes()
-	answer.Reset()
-	if err := first.want(200, func(b []byte) error { _, err := answer.Write(b); return err }); err != nil {
+	response.Reset()
+	if err := first.want(200, func(b []byte) error { _, err := response.Write(b); return err }); err != nil {
 		return err
 	}
-	if !bytes.Contains(answer.Bytes(), []byte("<ETag>")) {
-		return fmt.Errorf("complete: %s", answer.Bytes())
+	if !bytes.Contains(response.Bytes(), []byte("<ETag>")) {
+		return fmt.Errorf("complete: %s", response.Bytes())
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func (c *client) close() {
 }
 
 // response has the parts of an HTTP response that the load generator uses.
-type answer struct {
+type response struct {
 	status int
 	length int64 // of the body; -1 if it is chunked
 	etag   string
@@ -53,7 +53,7 @@ type answer struct {
 }
 
 // do signs and sends c.req and passes the body of the response to sink in pieces.
-func (c *client) do(sink func([]byte) error) (answer, error) {
+func (c *client) do(sink func([]byte) error) (response, error) {
 	now := time.Now()
 	if now.Sub(c.last) > maxIdle {
 		c.close()
@@ -61,7 +61,7 @@ func (c *client) do(sink func([]byte) error) (answer, error) {
 	if c.conn == nil {
 		conn, err := c.target.Dial()
 		if err != nil {
-			return answer{}, err
+			return response{}, err
 		}
 		c.conn = conn
 		if c.br == nil {
@@ -77,13 +77,13 @@ func (c *client) do(sink func([]byte) error) (answer, error) {
 		c.head = append(c.head, c.req.Body...)
 		if _, err := c.conn.Write(c.head); err != nil {
 			c.close()
-			return answer{}, err
+			return response{}, err
 		}
 	} else {
 		bufs := net.Buffers{c.head, c.req.Body}
 		if _, err := bufs.WriteTo(c.conn); err != nil {
 			c.close()
-			return answer{}, err
+			return response{}, err
 		}
 	}
 	a, err := c.readHead()
@@ -97,10 +97,10 @@ func (c *client) do(sink func([]byte) error) (answer, error) {
 	return a, err
 }
 
-var errHead = errors.New("cannot read the answer's head")
+var errHead = errors.New("cannot read the response's head")
 
-func (c *client) readHead() (answer, error) {
-	a := answer{length: -1}
+func (c *client) readHead() (response, error) {
+	a := response{length: -1}
 	line, err := c.br.ReadSlice('\n')
 	if err != nil {
 		return a, err
@@ -149,12 +149,12 @@ func (c *client) readHead() (answer, error) {
 	} else if chunked {
 		a.length = -1
 	} else if a.length < 0 {
-		return a, errors.New("an answer without a length")
+		return a, errors.New("a response without a length")
 	}
 	return a, nil
 }
 
-func (c *client) readBody(a answer, sink func([]byte) error) error {
+func (c *client) readBody(a response, sink func([]byte) error) error {
 	if a.length >= 0 {
 		return c.readN(a.length, sink)
 	}

@@ -20,7 +20,7 @@ type target struct {
 	wire   wire.Target
 	server *harness.Server // nil for the peer
 	peer   int             // process ID of the peer; 0 if unknown
-	data   []string        // data folders, to measure disk usage; nil if unknown
+	data   []string        // data directories, to measure disk usage; nil if unknown
 	bucket string
 }
 

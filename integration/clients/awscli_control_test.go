@@ -38,9 +38,9 @@ func TestAWSCLIControl(t *testing.T) {
 			if wantErr == "" {
 				return harness.Run(t, cmd)
 			}
-			out, said, err := harness.Try(t, cmd)
-			if err == nil || !strings.Contains(said, "("+wantErr+")") {
-				t.Errorf("%q: %v %s, want %s", args[6:], err, said, wantErr)
+			out, output, err := harness.Try(t, cmd)
+			if err == nil || !strings.Contains(output, "("+wantErr+")") {
+				t.Errorf("%q: %v %s, want %s", args[6:], err, output, wantErr)
 			}
 			return out
 		}

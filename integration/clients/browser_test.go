@@ -93,14 +93,14 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 	key := "refused"
 	p := s3.NewPresignClient(c)
 	put := testutil.MustGet(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key}))(t)
-	if said := page.try(fetchIt, fetchArgs{put.URL, "PUT", map[string]string{"x-other": "1"}, &size}, nil); !strings.Contains(said, "Failed to fetch") {
-		t.Errorf("with a header that is not allowed: %q", said)
+	if output := page.try(fetchIt, fetchArgs{put.URL, "PUT", map[string]string{"x-other": "1"}, &size}, nil); !strings.Contains(output, "Failed to fetch") {
+		t.Errorf("with a header that is not allowed: %q", output)
 	}
 	absent(t, c, b, key)
 	key = "path/é+ü &.txt"
 	del := testutil.MustGet(p.PresignDeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: &b, Key: &key}))(t)
-	if said := page.try(fetchIt, fetchArgs{del.URL, "DELETE", nil, nil}, nil); !strings.Contains(said, "Failed to fetch") {
-		t.Errorf("with a method that is not allowed: %q", said)
+	if output := page.try(fetchIt, fetchArgs{del.URL, "DELETE", nil, nil}, nil); !strings.Contains(output, "Failed to fetch") {
+		t.Errorf("with a method that is not allowed: %q", output)
 	}
 	wantBytes(t, key, get(t, c, b, key), data)
 	// A request without CORS needs no permission: a page may display what its scripts may not read.
@@ -108,7 +108,7 @@ func browserPresigned(t *testing.T, s *harness.Server, page *chromium, c *s3.Cli
 	page.run(`const r = await fetch(args, {mode: "no-cors"}); return r.type === "opaque"`, testutil.MustGet(
 		p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key}))(t).URL, &shown)
 	if !shown {
-		t.Error("a request without CORS is answered otherwise")
+		t.Error("a request without CORS got an unexpected response")
 	}
 }
 
@@ -230,14 +230,14 @@ func browserOtherOrigin(t *testing.T, page *chromium, c *s3.Client, b string) {
 	p := s3.NewPresignClient(c)
 	size, key := 10, "elsewhere"
 	link := testutil.MustGet(p.PresignPutObject(t.Context(), &s3.PutObjectInput{Bucket: &b, Key: &key}))(t).URL
-	if said := page.try(fetchIt, fetchArgs{link, "PUT", nil, &size}, nil); !strings.Contains(said, "Failed to fetch") {
-		t.Errorf("PUT from an origin that is not allowed: %q", said)
+	if output := page.try(fetchIt, fetchArgs{link, "PUT", nil, &size}, nil); !strings.Contains(output, "Failed to fetch") {
+		t.Errorf("PUT from an origin that is not allowed: %q", output)
 	}
 	absent(t, c, b, key)
 	put(t, c, b, key, []byte("secret"))
 	link = testutil.MustGet(p.PresignGetObject(t.Context(), &s3.GetObjectInput{Bucket: &b, Key: &key}))(t).URL
-	if said := page.try(fetchIt, fetchArgs{link, "GET", nil, nil}, nil); !strings.Contains(said, "Failed to fetch") {
-		t.Errorf("GET from an origin that is not allowed: %q", said)
+	if output := page.try(fetchIt, fetchArgs{link, "GET", nil, nil}, nil); !strings.Contains(output, "Failed to fetch") {
+		t.Errorf("GET from an origin that is not allowed: %q", output)
 	}
 	// The origin gets access once a rule allows every origin.
 	testutil.MustGet(c.PutBucketCors(t.Context(), &s3.PutBucketCorsInput{Bucket: &b, CORSConfiguration: &types.CORSConfiguration{
@@ -273,7 +273,7 @@ func TestBrowserWebsite(t *testing.T) {
 			await Promise.all([document.getElementById("i").decode(), new Promise((done) => document.readyState === "complete" ? done() : addEventListener("load", done))]);
 			const ask = async (path) => { const r = await fetch(path); return r.status + " " + new URL(r.url).pathname + " " + await r.text(); };
 			parent.postMessage({title: document.title, color: getComputedStyle(document.getElementById("p")).color, width: document.getElementById("i").naturalWidth,
-				lost: await ask("/nothing"), moved: await ask("/old.html"), folder: await ask("/docs")}, "*");`},
+				lost: await ask("/nothing"), moved: await ask("/old.html"), directory: await ask("/docs")}, "*");`},
 	} {
 		in := &s3.PutObjectInput{Bucket: &b, Key: &o.key, Body: strings.NewReader(o.text), ContentType: &o.kind}
 		if o.redirect != "" {
@@ -283,14 +283,14 @@ func TestBrowserWebsite(t *testing.T) {
 	}
 	_, port, _ := strings.Cut(s.Host, ":")
 	var got struct {
-		Title, Color, Lost, Moved, Folder string
-		Width                             int
+		Title, Color, Lost, Moved, Directory string
+		Width                                int
 	}
 	page.run(`const frame = document.createElement("iframe");
-		const said = new Promise((done, fail) => { addEventListener("message", (e) => done(e.data)); setTimeout(() => fail("the website's script says nothing"), 30000); });
+		const output = new Promise((done, fail) => { addEventListener("message", (e) => done(e.data)); setTimeout(() => fail("the website's script says nothing"), 30000); });
 		frame.src = args; document.body.append(frame);
-		return said`, "http://pages.web.localhost:"+port+"/", &got)
-	if got.Title != "Wölkchen" || got.Color != "rgb(1, 2, 3)" || got.Width != 7 || got.Lost != "404 /nothing lost" || got.Moved != "200 /docs/ docs" || got.Folder != "200 /docs/ docs" {
+		return output`, "http://pages.web.localhost:"+port+"/", &got)
+	if got.Title != "Wölkchen" || got.Color != "rgb(1, 2, 3)" || got.Width != 7 || got.Lost != "404 /nothing lost" || got.Moved != "200 /docs/ docs" || got.Directory != "200 /docs/ docs" {
 		t.Errorf("the website shows %+v", got)
 	}
 }

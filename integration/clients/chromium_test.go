@@ -114,8 +114,8 @@ func openChromium(t testing.TB, s *harness.Server) *chromium {
 		_ = cmd.Wait()
 		log.Close()
 		if t.Failed() {
-			said, _ := os.ReadFile(log.Name())
-			t.Logf("chromium said: %.4000s", said)
+			output, _ := os.ReadFile(log.Name())
+			t.Logf("chromium output: %.4000s", output)
 		}
 	})
 	return c

@@ -51,8 +51,8 @@ func TestCoverage(t *testing.T) {
 		name := row[1]
 		names[name] = true
 		if !strings.Contains(row[0], "handler:") {
-			if !strings.Contains(tests["TestNotBuilt"], name) {
-				t.Errorf("%s is not built, and TestNotBuilt does not ask for it", name)
+			if !strings.Contains(tests["TestUnimplementedOperationsSaySo"], name) {
+				t.Errorf("%s is not built, and TestUnimplementedOperationsSaySo does not ask for it", name)
 			}
 			continue
 		}
@@ -94,7 +94,7 @@ func readJSON(t *testing.T, file string, into any) {
 		err = json.Unmarshal(data, into)
 	}
 	if err != nil {
-		t.Fatalf("%s: %v", file, err)
+		t.Fatalf("reading %s: %v", file, err)
 	}
 }
 

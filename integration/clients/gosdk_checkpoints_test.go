@@ -18,11 +18,11 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestCheckpoints keeps immutable backups as backup programs for VMs, such as Veeam, do. The program first checks the
+// TestLockedCheckpointsOutliveDeletion keeps immutable backups as backup programs for VMs, such as Veeam, do. The program first checks the
 // bucket. It then writes blocks, and a checkpoint that lists them, under an object lock. Each later run extends the
 // locks of the blocks that it still needs. A block that no checkpoint needs is deleted by version, which succeeds only
 // after its lock has expired.
-func TestCheckpoints(t *testing.T) {
+func TestLockedCheckpointsOutliveDeletion(t *testing.T) {
 	overBoth(t, func(t *testing.T, s *harness.Server) {
 		c, ctx := goClient(t, s), t.Context()
 		b := bucketName(t)

@@ -21,9 +21,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestEverythingIsKept writes objects with every attribute, by every kind of upload, to buckets with and without
+// TestAllObjectAttributesAreStored writes objects with every attribute, by every kind of upload, to buckets with and without
 // versioning and object lock, and reads the attributes back.
-func TestEverythingIsKept(t *testing.T) {
+func TestAllObjectAttributesAreStored(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
 	data := harness.Bytes(7, 100_000)
@@ -150,8 +150,8 @@ func postForm(t *testing.T, s *harness.Server, bucket string, fields map[string]
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	status, answer, _ := fetch(t, httpClient(t, s), "POST", s.Endpoint+"/"+bucket, http.Header{"Content-Type": {w.FormDataContentType()}}, body.Bytes())
+	status, response, _ := fetch(t, httpClient(t, s), "POST", s.Endpoint+"/"+bucket, http.Header{"Content-Type": {w.FormDataContentType()}}, body.Bytes())
 	if status != http.StatusNoContent {
-		t.Errorf("form: %d %s", status, answer)
+		t.Errorf("form: %d %s", status, response)
 	}
 }

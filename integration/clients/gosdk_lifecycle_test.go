@@ -18,9 +18,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestLifecycleRuns applies lifecycle rules, with days that last two seconds, to buckets with and without versioning.
+// TestLifecycleRulesApplyAcrossACrash applies lifecycle rules, with days that last two seconds, to buckets with and without versioning.
 // It kills the server on the first day, and checks which objects remain.
-func TestLifecycleRuns(t *testing.T) {
+func TestLifecycleRulesApplyAcrossACrash(t *testing.T) {
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_LIFECYCLE_DAY=2s"}})
 	c, ctx := goClient(t, s), t.Context()
 	locked := bucketName(t)

@@ -278,9 +278,9 @@ func TestOperationsWithoutObject(t *testing.T) {
 	}
 }
 
-// TestAnswersOfNothing requests features that no bucket in Aureole can have. The owner learns that the feature is
+// TestUnavailableFeaturesAreReportedAsAbsent requests features that no bucket in Aureole can have. The owner learns that the feature is
 // absent, and all other callers are denied.
-func TestAnswersOfNothing(t *testing.T) {
+func TestUnavailableFeaturesAreReportedAsAbsent(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
 	const access, secret = "AKIAEVE0000000000001", "eve/secret+key0123456789abcdefABCDEF0000"
@@ -315,9 +315,9 @@ func TestAnswersOfNothing(t *testing.T) {
 	}
 }
 
-// TestNotBuilt calls operations that are not implemented. Each must return NotImplemented and must not be taken for
+// TestUnimplementedOperationsSaySo calls operations that are not implemented. Each must return NotImplemented and must not be taken for
 // another operation.
-func TestNotBuilt(t *testing.T) {
+func TestUnimplementedOperationsSaySo(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
 	b := newBucket(t, c)
@@ -333,15 +333,15 @@ func TestNotBuilt(t *testing.T) {
 		set(in, "Bucket", b)
 		set(in, "Key", "k")
 		if code, status := call(ctx, c, in); code != "NotImplemented" || status != 501 {
-			t.Errorf("%s: %d %s", nameOf(in), status, code)
+			t.Errorf("%s: got %d %s, want 501 NotImplemented", nameOf(in), status, code)
 		}
 	}
 	wantBytes(t, "k", get(t, c, b, "k"), []byte("as it was"))
 }
 
-// TestChecksumsEverywhere stores bodies by every kind of upload and with each checksum algorithm, in buckets with and
+// TestChecksumsWorkForEveryKindOfUpload stores bodies by every kind of upload and with each checksum algorithm, in buckets with and
 // without versioning, and verifies the checksums on download.
-func TestChecksumsEverywhere(t *testing.T) {
+func TestChecksumsWorkForEveryKindOfUpload(t *testing.T) {
 	s := harness.Start(t, harness.Options{})
 	c, ctx := goClient(t, s), t.Context()
 	data := harness.Bytes(3, 70_000)

@@ -128,7 +128,7 @@ func locks(t *testing.T, c *s3.Client, b string) map[string]lock {
 	for _, key := range keys(t, c, b, "") {
 		head := testutil.MustGet(c.HeadObject(t.Context(), &s3.HeadObjectInput{Bucket: &b, Key: &key}))(t)
 		if head.ObjectLockMode != "" && head.ObjectLockMode != types.ObjectLockModeCompliance {
-			t.Errorf("%s: %s", key, head.ObjectLockMode)
+			t.Errorf("HeadObject %s: lock mode %s, want COMPLIANCE or none", key, head.ObjectLockMode)
 		}
 		found[key] = lock{*head.VersionId, aws.ToTime(head.ObjectLockRetainUntilDate)}
 	}

@@ -15,7 +15,7 @@ func TestLitestreamLease(t *testing.T) {
 		b := newBucket(t, goClient(t, s))
 		out := harness.Run(t, harness.Command{Path: harness.Tool(t, "litestream-lease"), Args: []string{b, "app"}, Env: s.AWSEnv()})
 		if strings.TrimSpace(out) != "ok" {
-			t.Errorf("it said %q", out)
+			t.Errorf("unexpected output %q", out)
 		}
 	})
 }

@@ -69,8 +69,8 @@ dbs:
 		t.Cleanup(func() {
 			stop()
 			if t.Failed() {
-				said, _ := os.ReadFile(log.Name())
-				t.Logf("litestream said: %.4000s", said)
+				output, _ := os.ReadFile(log.Name())
+				t.Logf("litestream output: %.4000s", output)
 			}
 		})
 		for i := range 20 {

@@ -30,7 +30,7 @@ func signedFor(t *testing.T, s *harness.Server, region, service string, r *wire.
 	(&wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: region, Service: service}).SignV4(r, time.Now())
 	reply, err := target.Send(r)
 	if err != nil {
-		t.Fatalf("%s %s: %v", r.Method, r.Path, err)
+		t.Fatalf("sending %s %s: %v", r.Method, r.Path, err)
 	}
 	return reply
 }
@@ -49,9 +49,9 @@ func between(doc []byte, from, to string) string {
 	return text
 }
 
-// TestRegionActs checks that responses carry the region's name, and that signatures must match the region only with
+// TestRegionSettingTakesEffect checks that responses carry the region's name, and that signatures must match the region only with
 // --strict-region.
-func TestRegionActs(t *testing.T) {
+func TestRegionSettingTakesEffect(t *testing.T) {
 	for name, o := range map[string]harness.Options{
 		"any region": {Args: []string{"--region", "north-1"}},
 		"flag":       {Args: []string{"--region", "north-1", "--strict-region"}},
@@ -108,8 +108,8 @@ func TestRegionActs(t *testing.T) {
 	}
 }
 
-// TestDialectActs checks that both the flag and the environment variable change the responses.
-func TestDialectActs(t *testing.T) {
+// TestDialectSettingTakesEffect checks that both the flag and the environment variable change the responses.
+func TestDialectSettingTakesEffect(t *testing.T) {
 	for name, tc := range map[string]struct {
 		o     harness.Options
 		again int // status of creating an existing bucket with a different ACL
@@ -127,7 +127,7 @@ func TestDialectActs(t *testing.T) {
 					Headers: []wire.Field{{Name: "x-amz-acl", Value: acl}}})
 			}
 			if a := create("private"); a.Status != 200 {
-				t.Fatalf("%d %s", a.Status, a.Body)
+				t.Fatalf("CreateBucket: got %d %s, want 200", a.Status, a.Body)
 			}
 			if a := create("public-read"); a.Status != tc.again {
 				t.Errorf("%d %s, want %d", a.Status, a.Body, tc.again)
@@ -136,8 +136,8 @@ func TestDialectActs(t *testing.T) {
 	}
 }
 
-// TestDomainActs checks that the bucket is taken from the host name below each --domain, and from no other host name.
-func TestDomainActs(t *testing.T) {
+// TestDomainSettingTakesEffect checks that the bucket is taken from the host name below each --domain, and from no other host name.
+func TestDomainSettingTakesEffect(t *testing.T) {
 	for name, o := range map[string]harness.Options{
 		"flag":     {Args: []string{"--domain", "one.test", "--domain", "s3.two.test"}},
 		"variable": {Env: []string{"AUREOLE_DOMAIN=one.test,s3.two.test"}},
@@ -158,16 +158,16 @@ func TestDomainActs(t *testing.T) {
 			} {
 				a := signedFor(t, s, s.Region, "", &wire.Request{Method: "GET", Host: tc.host, Path: tc.path})
 				if a.Status != tc.status || tc.status == 200 && string(a.Body) != "found" || tc.status == 404 && a.Code() != "NoSuchBucket" {
-					t.Errorf("%s%s: %d %s", tc.host, tc.path, a.Status, a.Body)
+					t.Errorf("GET %s%s: got %d %s, want %d", tc.host, tc.path, a.Status, a.Body, tc.status)
 				}
 			}
 		})
 	}
 }
 
-// TestRootAccountActs checks that the configured account is the root's account in ARNs, policies, keys and EC2's owner
+// TestRootAccountSettingTakesEffect checks that the configured account is the root's account in ARNs, policies, keys and EC2's owner
 // IDs.
-func TestRootAccountActs(t *testing.T) {
+func TestRootAccountSettingTakesEffect(t *testing.T) {
 	const account = "210987654321"
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_ROOT_ACCOUNT_ID=" + account}})
 	c, ctx := goClient(t, s), t.Context()
@@ -200,9 +200,9 @@ func TestRootAccountActs(t *testing.T) {
 	wantCode(t, err, "AccessDenied", 403)
 }
 
-// TestHypervisorOffActs checks that S3 and EC2's Describe actions work, and that actions which need a VM explain why
+// TestHypervisorOffSettingTakesEffect checks that S3 and EC2's Describe actions work, and that actions which need a VM explain why
 // they fail.
-func TestHypervisorOffActs(t *testing.T) {
+func TestHypervisorOffSettingTakesEffect(t *testing.T) {
 	s := harness.Start(t, harness.Options{Env: []string{"AUREOLE_HYPERVISOR=off"}})
 	c := goClient(t, s)
 	put(t, c, newBucket(t, c), "key", []byte("x"))
@@ -223,7 +223,7 @@ func TestLogsHaveRequestIDs(t *testing.T) {
 			a := signedFor(t, s, s.Region, "", &wire.Request{Method: "PUT", Path: "/logged"})
 			id := a.Header.Get("x-amz-request-id")
 			if a.Status != 200 || id == "" {
-				t.Fatalf("%d %v", a.Status, a.Header)
+				t.Fatalf("got status %d and headers %v, want 200 and a request ID", a.Status, a.Header)
 			}
 			told := func() (string, bool) {
 				for line := range strings.SplitSeq(s.LogTail(1<<20), "\n") {

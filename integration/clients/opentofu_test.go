@@ -68,8 +68,8 @@ output "n" { value = terraform_data.it.output }
 		run("init", "-no-color", "-input=false")
 
 		first := command("apply", "-auto-approve", "-no-color", "-input=false", "-var", "n=1")
-		var said strings.Builder
-		first.Stdout, first.Stderr = &said, &said
+		var output strings.Builder
+		first.Stdout, first.Stderr = &output, &output
 		if err := first.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -81,7 +81,7 @@ output "n" { value = terraform_data.it.output }
 			if time.Now().After(deadline) {
 				_ = first.Process.Kill()
 				_ = first.Wait()
-				t.Fatalf("apply did not come to the resource:\n%s", said.String())
+				t.Fatalf("apply did not come to the resource:\n%s", output.String())
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
@@ -98,7 +98,7 @@ output "n" { value = terraform_data.it.output }
 			t.Fatal(err)
 		}
 		if err := first.Wait(); err != nil {
-			t.Fatalf("apply: %v\n%s", err, said.String())
+			t.Fatalf("apply: %v\n%s", err, output.String())
 		}
 		if got := strings.TrimSpace(run("output", "-no-color", "n")); got != "1" {
 			t.Errorf("output is %q, want 1", got)

@@ -193,14 +193,14 @@ func TestRcloneVersions(t *testing.T) {
 	}
 	rclone("copy", "--s3-upload-cutoff", "5M", "--s3-chunk-size", "5M", "--checksum", src, remote+"/tree")
 	rclone("check", "--checksum", src, remote+"/tree")
-	_, said, err := try("copy", "-vv", "--s3-copy-cutoff", "6M", remote+"/tree", other+"/copy")
-	if err != nil || !strings.Contains(said, "Copied (server-side copy)") || strings.Contains(said, "Copied (new)") {
-		t.Errorf("%v: %s", err, said)
+	_, output, err := try("copy", "-vv", "--s3-copy-cutoff", "6M", remote+"/tree", other+"/copy")
+	if err != nil || !strings.Contains(output, "Copied (server-side copy)") || strings.Contains(output, "Copied (new)") {
+		t.Errorf("rclone copy: error %v, want a server-side copy; output:\n%s", err, output)
 	}
 	rclone("check", "--download", src, other+"/copy")
-	_, said, err = try("move", "-vv", other+"/copy", other+"/moved")
-	if err != nil || !strings.Contains(said, "server-side") {
-		t.Errorf("%v: %s", err, said)
+	_, output, err = try("move", "-vv", other+"/copy", other+"/moved")
+	if err != nil || !strings.Contains(output, "server-side") {
+		t.Errorf("rclone move: error %v, want a server-side move; output:\n%s", err, output)
 	}
 	rclone("check", src, other+"/moved")
 	if out := rclone("lsf", other+"/copy"); out != "" {

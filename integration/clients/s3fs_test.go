@@ -56,8 +56,8 @@ func TestS3fs(t *testing.T) {
 					<-done
 				}
 				if t.Failed() {
-					said, _ := os.ReadFile(log.Name())
-					t.Logf("s3fs said: %.4000s", said)
+					output, _ := os.ReadFile(log.Name())
+					t.Logf("s3fs output: %.4000s", output)
 				}
 			})
 			for deadline := time.Now().Add(60 * time.Second); !mounted(mnt); {
@@ -66,9 +66,9 @@ func TestS3fs(t *testing.T) {
 				}
 				time.Sleep(50 * time.Millisecond)
 			}
-			useAsFolder(t, mnt)
+			useAsDirectory(t, mnt)
 			if got := keys(t, c, b, "renamed/"); len(got) == 0 {
-				t.Error("the bucket does not show the renamed folder")
+				t.Error("the bucket does not show the renamed directory")
 			}
 			wantBytes(t, "object written by s3fs", get(t, c, b, "big"), harness.Bytes(1, 12*mib))
 		})
@@ -80,8 +80,8 @@ func mounted(dir string) bool {
 	return err == nil && strings.Contains(string(b), " "+dir+" fuse")
 }
 
-// useAsFolder does what programs do with files: write, read, append, rename, change mode, remove.
-func useAsFolder(t *testing.T, mnt string) {
+// useAsDirectory does what programs do with files: write, read, append, rename, change mode, remove.
+func useAsDirectory(t *testing.T, mnt string) {
 	t.Helper()
 	check := func(err error) {
 		t.Helper()
@@ -116,7 +116,7 @@ func useAsFolder(t *testing.T, mnt string) {
 	entries, err := os.ReadDir(filepath.Join(mnt, "renamed/sub"))
 	check(err)
 	if len(entries) != 10 {
-		t.Errorf("%d entries in the renamed folder, want 10", len(entries))
+		t.Errorf("%d entries in the renamed directory, want 10", len(entries))
 	}
 	check(os.Remove(filepath.Join(mnt, "renamed/sub/file 9")))
 	if _, err := os.Stat(filepath.Join(mnt, "renamed/sub/file 9")); !os.IsNotExist(err) {

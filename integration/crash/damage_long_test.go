@@ -15,9 +15,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestDamageOfOneDevice damages one of three devices in every way, while the server runs and while it is down. Every
+// TestDamageOfOneDeviceIsRepaired damages one of three devices in every way, while the server runs and while it is down. Every
 // read stays correct. Afterwards the damaged device alone can serve everything, which proves that it was repaired.
-func TestDamageOfOneDevice(t *testing.T) {
+func TestDamageOfOneDeviceIsRepaired(t *testing.T) {
 	s := harness.Start(t, harness.Options{Alone: true, Devices: 3})
 	makeBucket(t, s)
 	l := fill(t, s, 70)
@@ -32,7 +32,7 @@ func TestDamageOfOneDevice(t *testing.T) {
 		defer c.Close()
 		for range 3 {
 			if _, err := l.readAll(c, false); err != nil {
-				t.Fatalf("%s: %v", what, err)
+				t.Fatalf("reading all objects (%s): %v", what, err)
 			}
 		}
 		repaired, err := s.Scrub()
@@ -124,8 +124,8 @@ func TestDamageOfOneDevice(t *testing.T) {
 	}
 }
 
-// TestRangesBesideDamage reads random ranges of large objects while bits flip on one of three devices.
-func TestRangesBesideDamage(t *testing.T) {
+// TestRangeReadsStayCorrectDuringDamage reads random ranges of large objects while bits flip on one of three devices.
+func TestRangeReadsStayCorrectDuringDamage(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
 		o.Devices = 3
 		s := harness.Start(t, o)

@@ -74,9 +74,9 @@ func blobObjects(l *library) int {
 	return n
 }
 
-// TestDamageOfTheOnlyDevice damages data that has no other replica. Reads are correct or refused, and the damage is
+// TestDamageOfTheOnlyDeviceIsNeverServed damages data that has no other replica. Reads are correct or refused, and the damage is
 // counted.
-func TestDamageOfTheOnlyDevice(t *testing.T) {
+func TestDamageOfTheOnlyDeviceIsNeverServed(t *testing.T) {
 	s := harness.Start(t, harness.Options{Alone: true})
 	makeBucket(t, s)
 	l := fill(t, s, 70)
@@ -89,7 +89,7 @@ func TestDamageOfTheOnlyDevice(t *testing.T) {
 		t.Helper()
 		o, err := l.readAll(c, true)
 		if err != nil {
-			t.Fatalf("%s: %v", when, err)
+			t.Fatalf("reading all objects (%s): %v", when, err)
 		}
 		t.Logf("%s: %d reads right, %d refused", when, o.right, o.refused)
 		if o.refused == 0 || o.right == 0 {

@@ -19,7 +19,7 @@ import (
 
 var (
 	rounds  = flag.Int("crash.rounds", testutil.Size(4, 25), "how many times the server is killed")
-	devices = flag.Int("crash.devices", 1, "data folders of the server that is killed")
+	devices = flag.Int("crash.devices", 1, "data directories of the server that is killed")
 	seedArg = flag.Uint64("crash.seed", 0, "seed of the writers; 0 is the default of the tier")
 )
 
@@ -37,8 +37,8 @@ func makeBucket(t *testing.T, s *harness.Server) {
 	}
 }
 
-// TestKill kills the server at random moments under eight writers, restarts it and checks every guarantee.
-func TestKill(t *testing.T) {
+// TestKillLosesNoAcknowledgedWrite kills the server at random moments under eight writers, restarts it and checks every guarantee.
+func TestKillLosesNoAcknowledgedWrite(t *testing.T) {
 	const writers = 8
 	start := seed(t)
 	rng := rand.New(rand.NewPCG(start, 99))
@@ -61,9 +61,9 @@ func TestKill(t *testing.T) {
 					case err == nil && !killed.Load():
 					case err == nil:
 						return
-					case (errors.Is(err, errNoAnswer) || errors.Is(err, errStopped)) && killed.Load():
+					case (errors.Is(err, errNoResponse) || errors.Is(err, errStopped)) && killed.Load():
 						return
-					case errors.Is(err, errNoAnswer) || errors.Is(err, errStopped):
+					case errors.Is(err, errNoResponse) || errors.Is(err, errStopped):
 						// The response may have been lost just before the kill was recorded.
 						time.Sleep(50 * time.Millisecond)
 						if !killed.Load() {

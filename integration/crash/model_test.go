@@ -70,5 +70,5 @@ func (s *state) settle(found bool, body []byte, etag string) error {
 			}
 		}
 	}
-	return fmt.Errorf("read %s, acknowledged was %v, unanswered %v", got, s.acked, s.pending)
+	return fmt.Errorf("read %s, acknowledged was %v, without response %v", got, s.acked, s.pending)
 }

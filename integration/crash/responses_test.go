@@ -20,7 +20,7 @@ import (
 )
 
 // response is the result of a GET. Its body may be shorter than the announced length.
-type answer struct {
+type response struct {
 	status    int
 	announced int64
 	body      []byte
@@ -28,16 +28,16 @@ type answer struct {
 }
 
 // get requests an object or a range, and reads as much of the body as arrives.
-func get(t *testing.T, target wire.Target, name, ranged string) answer {
+func get(t *testing.T, target wire.Target, name, ranged string) response {
 	t.Helper()
 	conn, resp, err := open(t, target, name, ranged)
 	if err != nil {
 		conn.Close()
-		return answer{err: err}
+		return response{err: err}
 	}
 	defer conn.Close()
 	body, err := io.ReadAll(resp.Body)
-	return answer{resp.StatusCode, resp.ContentLength, body, err}
+	return response{resp.StatusCode, resp.ContentLength, body, err}
 }
 
 // open sends a GET and reads only the header of the response, so that the server has sent little of the body.
@@ -102,16 +102,16 @@ func randomRanges(t *testing.T, target wire.Target, bodies map[string][]byte, rn
 			}
 			reply, err := c.Do(&wire.Request{Method: "GET", Path: path(name), Headers: []wire.Field{{Name: "Range", Value: ranged}}})
 			if err != nil || reply.Status != 206 || !bytes.Equal(reply.Body, want[first:last+1]) {
-				t.Errorf("%s %s: %v, %v", name, ranged, reply, err)
+				t.Errorf("GET %s %s: got %v, %v; want 206 with the bytes of the range", name, ranged, reply, err)
 				return
 			}
 		}
 	}
 }
 
-// TestDamageBreaksTheAnswer checks that, without another replica, a response ends at the damaged block, before its
+// TestDamageTruncatesTheResponse checks that, without another replica, a response ends at the damaged block, before its
 // announced length, and that the server logs the error. Data outside the damaged block stays readable.
-func TestDamageBreaksTheAnswer(t *testing.T) {
+func TestDamageTruncatesTheResponse(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
 		o.Alone, o.Args = true, []string{"--access-log", "errors"}
 		s := harness.Start(t, o)
@@ -145,7 +145,7 @@ func TestDamageBreaksTheAnswer(t *testing.T) {
 		for _, ranged := range []string{fmt.Sprintf("bytes=%d-%d", bad+5, bad+10), fmt.Sprintf("bytes=%d-", bad+5)} {
 			reply, err := target.Do(&wire.Request{Method: "GET", Path: path("hurt"), Headers: []wire.Field{{Name: "Range", Value: ranged}}})
 			if err != nil || reply.Status != 500 || reply.Code() != "InternalError" || reply.Closed || reply.Header.Get("Content-Range") != "" {
-				t.Errorf("%s: %v, %v", ranged, reply, err)
+				t.Errorf("GET %s: got %v, %v; want 500 InternalError on an open connection", ranged, reply, err)
 			}
 		}
 		// The log line is written after the response.
@@ -280,9 +280,9 @@ func TestReadersOutliveTheirObject(t *testing.T) {
 	collected(t, s, 0)
 }
 
-// TestLeftAnswersLeakNothing checks that a client which disconnects during a response leaves behind no connection,
+// TestAbandonedResponsesLeakNothing checks that a client which disconnects during a response leaves behind no connection,
 // goroutine or reference to the object.
-func TestLeftAnswersLeakNothing(t *testing.T) {
+func TestAbandonedResponsesLeakNothing(t *testing.T) {
 	eachScheme(t, func(t *testing.T, o harness.Options) {
 		o.Args = []string{"--delete-grace", "1ms"}
 		s := harness.Start(t, o)

@@ -13,9 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestDevicesComeAndGo adds, drains, fails and removes devices under readers and writers. No data is lost or wrong at
+// TestAddingAndRemovingDevicesLosesNothing adds, drains, fails and removes devices under readers and writers. No data is lost or wrong at
 // any moment, and afterwards every object has all its replicas on the remaining devices.
-func TestDevicesComeAndGo(t *testing.T) {
+func TestAddingAndRemovingDevicesLosesNothing(t *testing.T) {
 	start := seed(t)
 	s := harness.Start(t, harness.Options{Alone: true, Devices: 3, Replicas: 2})
 	makeBucket(t, s)
@@ -54,7 +54,7 @@ func TestDevicesComeAndGo(t *testing.T) {
 		begin := time.Now()
 		r, err := s.RingWhen(time.Minute, ok)
 		if err != nil {
-			t.Fatalf("%s: %v", what, err)
+			t.Fatalf("waiting for the ring (%s): %v", what, err)
 		}
 		t.Logf("%s: settled in %v", what, time.Since(begin).Round(time.Millisecond))
 		for _, d := range r.Devices {

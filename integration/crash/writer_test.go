@@ -32,13 +32,13 @@ func newWriter(id int, seed uint64, t wire.Target) *writer {
 	return w
 }
 
-// errNoAnswer marks an operation whose outcome is unknown.
-var errNoAnswer = errors.New("no answer")
+// errNoResponse marks an operation whose outcome is unknown.
+var errNoResponse = errors.New("no response")
 
 func (w *writer) do(r *wire.Request, want int) (*wire.Reply, error) {
 	reply, err := w.client.Do(r)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errNoAnswer, err)
+		return nil, fmt.Errorf("%w: %w", errNoResponse, err)
 	}
 	if reply.Status != want {
 		return reply, fmt.Errorf("%s %s?%s: %d %s", r.Method, r.Path, r.Query, reply.Status, reply.Body)
@@ -60,7 +60,7 @@ func (w *writer) size() int {
 	}
 }
 
-// step performs one random operation. Any error other than errNoAnswer is a failure of the server.
+// step performs one random operation. Any error other than errNoResponse is a failure of the server.
 func (w *writer) step() error {
 	w.ops++
 	name := w.names[w.rng.IntN(len(w.names))]
@@ -94,7 +94,7 @@ func (w *writer) step() error {
 	switch {
 	case err == nil:
 		s.acked, s.pending = fresh, nil
-	case errors.Is(err, errNoAnswer):
+	case errors.Is(err, errNoResponse):
 		s.pending = append(s.pending, fresh)
 	}
 	return err
@@ -132,7 +132,7 @@ func (w *writer) multipart(name string, c content) (content, error) {
 var errStopped = errors.New("stopped")
 
 func unchanged(err error) error {
-	if errors.Is(err, errNoAnswer) {
+	if errors.Is(err, errNoResponse) {
 		return errStopped
 	}
 	return err

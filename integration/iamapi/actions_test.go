@@ -22,9 +22,9 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// TestActions calls every action of IAM. Before each successful call, it makes the same call without permission, from
+// TestEveryIAMAction calls every action of IAM. Before each successful call, it makes the same call without permission, from
 // another account, for resources that do not exist, and page by page.
-func TestActions(t *testing.T) {
+func TestEveryIAMAction(t *testing.T) {
 	c := newScript(t)
 	c.makeCertificates()
 	c.vars["long"] = strings.Repeat("x", 10240)
@@ -98,7 +98,7 @@ func (c *script) checkPages(action string, members []string) {
 	}
 }
 
-func TestSessions(t *testing.T) {
+func TestRoleSessionsAreAuthorizedAndRevoked(t *testing.T) {
 	c := newScript(t)
 	var tags []string
 	for range 50 {
@@ -133,12 +133,12 @@ new sts.GetCallerIdentity => !InvalidClientTokenId`)
 	c.run("new sts.GetCallerIdentity => !SignatureDoesNotMatch")
 }
 
-func TestAttacks(t *testing.T) { newScript(t).runFile("attacks.txt") }
+func TestAttacksAreDenied(t *testing.T) { newScript(t).runFile("attacks.txt") }
 
-func TestWhy(t *testing.T) { newScript(t).runFile("why.txt") }
+func TestWhyCommandExplainsDenials(t *testing.T) { newScript(t).runFile("why.txt") }
 
-// TestOldFolder serves a data directory whose IAM records have schema 1.
-func TestOldFolder(t *testing.T) {
+// TestDataDirectoryOfSchema1IsServed serves a data directory whose IAM records have schema 1.
+func TestDataDirectoryOfSchema1IsServed(t *testing.T) {
 	c := newScript(t)
 	c.server.Kill()
 	dir := t.TempDir()
@@ -157,9 +157,9 @@ func TestOldFolder(t *testing.T) {
 	c.runFile("schema1.txt")
 }
 
-// TestMembers uses a session from one node of a cluster at all three nodes. Whichever node receives a policy change,
+// TestPolicyChangesApplyOnEveryNode uses a session from one node of a cluster at all three nodes. Whichever node receives a policy change,
 // the change applies to the next request at every node.
-func TestMembers(t *testing.T) {
+func TestPolicyChangesApplyOnEveryNode(t *testing.T) {
 	env := []string{"AUREOLE_CLUSTER_ADDRESS=127.0.0.1:0", "AUREOLE_ELECTION_TIMEOUT=5s"}
 	first := newScript(t, env...)
 	members := []script{*first, *first, *first}

@@ -27,7 +27,7 @@ import (
 
 // script calls a server with the AWS SDK for Go. Each line is a call and its expected result:
 //
-//	SENDER [SERVICE.]Action Member=value ... => expectation & expectation ...
+//	CALLER [SERVICE.]Action Member=value ... => expectation & expectation ...
 //
 // The service is iam by default; the caller "admin" runs a command instead. $name is a variable. Lists are written a|b,
 // tags key:value, and policies Effect(actions;resource;condition;principal), joined by +. Expectations are:
@@ -35,7 +35,7 @@ import (
 //	Member=value    the result has it; * is a wildcard, and outer names may be left out
 //	no Member=value it does not
 //	name <- Member  set a variable
-//	as NAME         the credentials in the result become those of a sender
+//	as NAME         the credentials in the result become those of a caller
 //	!Code text      the call fails, with the text in its message; this sets $request and $message
 type script struct {
 	t      *testing.T
@@ -210,7 +210,7 @@ func (c *script) set(v reflect.Value, text string) {
 		c.set(v.FieldByName("Value"), value)
 	default:
 		if err := json.Unmarshal([]byte(text), v.Addr().Interface()); err != nil {
-			c.t.Fatalf("%s: %v", text, err)
+			c.t.Fatalf("decoding %s as JSON: %v", text, err)
 		}
 	}
 }

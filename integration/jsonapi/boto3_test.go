@@ -56,7 +56,7 @@ func TestAuditOfAllCalls(t *testing.T) {
 
 func TestAccounts(t *testing.T) { python(t, start(t), "boto3_accounts.py") }
 
-func TestIsolation(t *testing.T) { python(t, start(t), "boto3_isolation.py") }
+func TestAccountsAreIsolated(t *testing.T) { python(t, start(t), "boto3_isolation.py") }
 
 func TestRolesOfServices(t *testing.T) {
 	prefix := "j" + strconv.FormatInt(int64(36+os.Getpid()%1260), 36) // for the names of this test's VMs

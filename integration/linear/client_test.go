@@ -116,7 +116,7 @@ func (c *client) step() error {
 		if !errors.Is(err, wire.ErrNotSent) && in.kind != read {
 			// The operation may take effect at any later time, so it is recorded as never returning, and the client
 			// continues under a new ID.
-			op.Output = answer{outcome: unknown}
+			op.Output = response{outcome: unknown}
 			op.Return = int64(time.Hour)
 			c.add(op)
 			c.id = int(c.ids.Add(1))
@@ -132,7 +132,7 @@ func (c *client) step() error {
 	return nil
 }
 
-var errLost = errors.New("no answer")
+var errLost = errors.New("no response")
 
 func (c *client) condition(in *request, r *wire.Request) {
 	switch p := c.rng.IntN(100); {
@@ -169,7 +169,7 @@ func (c *client) upload(path string, body []byte) (*wire.Request, error) {
 }
 
 // understand converts a reply into the output of an operation.
-func (c *client) understand(in request, reply *wire.Reply) (answer, error) {
+func (c *client) understand(in request, reply *wire.Reply) (response, error) {
 	wrong := fmt.Errorf("%s %s: %d %.300s", in.how, in.key, reply.Status, reply.Body)
 	conditional := in.ifNoneMatch || in.ifMatch != 0
 	switch {
@@ -178,24 +178,24 @@ func (c *client) understand(in request, reply *wire.Reply) (answer, error) {
 	case reply.Status == 412 && conditional,
 		reply.Status == 404 && in.ifMatch != 0 && reply.Code() == "NoSuchKey":
 		c.seen[in.key] = 0
-		return answer{outcome: failed}, nil
+		return response{outcome: failed}, nil
 	case reply.Status == 409 && conditional && reply.Code() == "ConditionalRequestConflict":
-		return answer{outcome: refused}, nil
+		return response{outcome: refused}, nil
 	case in.kind == write && reply.Status == 200:
 		c.seen[in.key] = in.value
 		if tag := reply.Header.Get("ETag"); in.how == "PUT" && tag != etag(in.value) {
-			return answer{}, fmt.Errorf("PUT %s: ETag %s, want %s", in.key, tag, etag(in.value))
+			return response{}, fmt.Errorf("PUT %s: ETag %s, want %s", in.key, tag, etag(in.value))
 		}
-		return answer{outcome: done}, nil
+		return response{outcome: done}, nil
 	case in.kind == remove && reply.Status == 204:
 		c.seen[in.key] = 0
-		return answer{outcome: done}, nil
+		return response{outcome: done}, nil
 	}
-	return answer{}, wrong
+	return response{}, wrong
 }
 
 // value finds out which value a read saw.
-func (c *client) value(in request, reply *wire.Reply) (answer, error) {
+func (c *client) value(in request, reply *wire.Reply) (response, error) {
 	wrong := fmt.Errorf("%s %s: %d %v %.300s", in.how, in.key, reply.Status, reply.Header, reply.Body)
 	tag, n := reply.Header.Get("ETag"), 0
 	switch {
@@ -204,33 +204,33 @@ func (c *client) value(in request, reply *wire.Reply) (answer, error) {
 			Contents []struct{ Key, ETag string }
 		}
 		if err := xml.Unmarshal(reply.Body, &page); err != nil || len(page.Contents) > 1 {
-			return answer{}, wrong
+			return response{}, wrong
 		}
 		if len(page.Contents) == 0 {
-			return answer{}, nil
+			return response{}, nil
 		}
 		tag = page.Contents[0].ETag
 	case reply.Status == 404:
 		c.seen[in.key] = 0
-		return answer{}, nil
+		return response{}, nil
 	case reply.Status != 200:
-		return answer{}, wrong
+		return response{}, wrong
 	}
 	if in.how == "GET" {
 		if _, err := fmt.Sscanf(string(reply.Body[:min(20, len(reply.Body))]), "%d ", &n); err != nil || !bytes.Equal(reply.Body, body(n)) {
-			return answer{}, wrong
+			return response{}, wrong
 		}
 		if tag != etag(n) {
-			return answer{}, fmt.Errorf("GET %s: the body is of value %d, the ETag %s is not", in.key, n, tag)
+			return response{}, fmt.Errorf("GET %s: the body is of value %d, the ETag %s is not", in.key, n, tag)
 		}
 	} else {
 		last := int(c.values.Load())
 		for n = last; n > 0 && etag(n) != tag; n-- {
 		}
 		if n == 0 {
-			return answer{}, wrong
+			return response{}, wrong
 		}
 	}
 	c.seen[in.key] = n
-	return answer{value: n}, nil
+	return response{value: n}, nil
 }

@@ -95,7 +95,7 @@ func check(t *testing.T, history []porcupine.Operation) {
 	t.Helper()
 	counts := map[string]int{}
 	for _, op := range history {
-		in, out := op.Input.(request), op.Output.(answer)
+		in, out := op.Input.(request), op.Output.(response)
 		counts[fmt.Sprint(in.how, " ", []string{"done", "failed", "refused", "unknown"}[out.outcome])]++
 	}
 	t.Logf("%d operations: %v", len(history), counts)
@@ -113,28 +113,28 @@ func check(t *testing.T, history []porcupine.Operation) {
 	t.Errorf("the history is not linearizable: %v; see %s", result, file)
 }
 
-// TestModel checks that the model accepts linearizable histories and rejects the others.
-func TestModel(t *testing.T) {
+// TestModelRejectsImpossibleHistories checks that the model accepts linearizable histories and rejects the others.
+func TestModelRejectsImpossibleHistories(t *testing.T) {
 	put := func(v int) request { return request{kind: write, key: "k", value: v} }
 	create := func(v int) request { return request{kind: write, key: "k", value: v, ifNoneMatch: true} }
 	swap := func(v, old int) request { return request{kind: write, key: "k", value: v, ifMatch: old} }
 	get := request{kind: read, key: "k"}
-	op := func(client int, in request, out answer, call, ret int64) porcupine.Operation {
+	op := func(client int, in request, out response, call, ret int64) porcupine.Operation {
 		return porcupine.Operation{ClientId: client, Input: in, Output: out, Call: call, Return: ret}
 	}
-	ok := answer{}
+	ok := response{}
 	for _, tc := range []struct {
 		name string
 		ops  []porcupine.Operation
 		want bool
 	}{
-		{"read after write", []porcupine.Operation{op(1, put(1), ok, 0, 1), op(2, get, answer{value: 1}, 2, 3)}, true},
-		{"stale read", []porcupine.Operation{op(1, put(1), ok, 0, 1), op(1, put(2), ok, 2, 3), op(2, get, answer{value: 1}, 4, 5)}, false},
+		{"read after write", []porcupine.Operation{op(1, put(1), ok, 0, 1), op(2, get, response{value: 1}, 2, 3)}, true},
+		{"stale read", []porcupine.Operation{op(1, put(1), ok, 0, 1), op(1, put(2), ok, 2, 3), op(2, get, response{value: 1}, 4, 5)}, false},
 		{"two creators", []porcupine.Operation{op(1, create(1), ok, 0, 5), op(2, create(2), ok, 0, 5)}, false},
-		{"one creator", []porcupine.Operation{op(1, create(1), ok, 0, 5), op(2, create(2), answer{outcome: failed}, 0, 5)}, true},
+		{"one creator", []porcupine.Operation{op(1, create(1), ok, 0, 5), op(2, create(2), response{outcome: failed}, 0, 5)}, true},
 		{"lost update", []porcupine.Operation{op(1, put(1), ok, 0, 1), op(1, swap(2, 1), ok, 2, 9), op(2, swap(3, 1), ok, 2, 9)}, false},
-		{"unknown write seen", []porcupine.Operation{op(1, put(1), answer{outcome: unknown}, 0, 100), op(2, get, answer{}, 1, 2), op(2, get, answer{value: 1}, 3, 4)}, true},
-		{"unknown write seen and unseen", []porcupine.Operation{op(1, put(1), answer{outcome: unknown}, 0, 100), op(2, get, answer{value: 1}, 1, 2), op(2, get, answer{}, 3, 4)}, false},
+		{"unknown write seen", []porcupine.Operation{op(1, put(1), response{outcome: unknown}, 0, 100), op(2, get, response{}, 1, 2), op(2, get, response{value: 1}, 3, 4)}, true},
+		{"unknown write seen and unseen", []porcupine.Operation{op(1, put(1), response{outcome: unknown}, 0, 100), op(2, get, response{value: 1}, 1, 2), op(2, get, response{}, 3, 4)}, false},
 	} {
 		if got := porcupine.CheckOperations(model(), tc.ops); got != tc.want {
 			t.Errorf("%s: linearizable = %v, want %v", tc.name, got, tc.want)

@@ -26,7 +26,7 @@ type request struct {
 }
 
 // response is the output of an operation.
-type answer struct {
+type response struct {
 	outcome outcome
 	value   int // of a read
 }
@@ -56,7 +56,7 @@ func model() porcupine.Model {
 			return parts
 		},
 		Init: func() []any { return []any{0} },
-		Step: func(state, input, output any) []any { return step(state.(int), input.(request), output.(answer)) },
+		Step: func(state, input, output any) []any { return step(state.(int), input.(request), output.(response)) },
 		DescribeOperation: func(input, output any) string {
 			return fmt.Sprintf("%+v -> %+v", input, output)
 		},
@@ -66,7 +66,7 @@ func model() porcupine.Model {
 }
 
 // step returns the possible states after an operation, or none if the output is impossible in the given state.
-func step(have int, in request, out answer) []any {
+func step(have int, in request, out response) []any {
 	if in.kind == read {
 		if out.outcome == unknown || out.value == have {
 			return []any{have}

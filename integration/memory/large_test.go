@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
 
-// TestStart measures the start-up time with an empty data directory, and with the data of a server that was killed.
-func TestStart(t *testing.T) {
+// TestStartupTimeIsBounded measures the start-up time with an empty data directory, and with the data of a server that was killed.
+func TestStartupTimeIsBounded(t *testing.T) {
 	s, target := start(t, harness.Options{})
 	c := &wire.Client{Target: target}
 	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)
@@ -41,8 +41,8 @@ func TestStart(t *testing.T) {
 	}
 }
 
-// TestLargeTransfers moves 32 large objects at once, in every form of upload, and reads them back at once.
-func TestLargeTransfers(t *testing.T) {
+// TestLargeTransfersUseBoundedMemory moves 32 large objects at once, in every form of upload, and reads them back at once.
+func TestLargeTransfersUseBoundedMemory(t *testing.T) {
 	const clients, size, limit = 32, 64 * mib, 300
 	body := harness.Bytes(1, size)
 	hash := wire.Hash(body)
@@ -85,8 +85,8 @@ func TestLargeTransfers(t *testing.T) {
 	}
 }
 
-// TestSlowUploads runs 1,000 slow uploads at once. A server with little memory must accept them all.
-func TestSlowUploads(t *testing.T) {
+// TestSlowUploadsUseBoundedMemory runs 1,000 slow uploads at once. A server with little memory must accept them all.
+func TestSlowUploadsUseBoundedMemory(t *testing.T) {
 	const clients, size, limit = 1000, 300_000, 600
 	s, target := start(t, harness.Options{Args: []string{"--memory-limit", "160MiB"}})
 	c := &wire.Client{Target: target}

@@ -38,12 +38,12 @@ func do(t testing.TB, c *wire.Client, r *wire.Request, want int) *wire.Reply {
 	t.Helper()
 	reply, err := c.Do(r)
 	if err != nil || reply.Status != want {
-		t.Fatalf("%s %s: %v %v", r.Method, r.Path, reply, err)
+		t.Fatalf("%s %s: got %v, %v; want status %d", r.Method, r.Path, reply, err, want)
 	}
 	return reply
 }
 
-func TestIdle(t *testing.T) {
+func TestIdleServerUsesBoundedMemory(t *testing.T) {
 	begin := time.Now()
 	s, target := start(t, harness.Options{})
 	t.Logf("built and started in %v", time.Since(begin))
@@ -89,8 +89,8 @@ func same(status int, got io.Reader, want []byte) error {
 	}
 }
 
-// TestDrain stops a server under load. Requests in progress are finished, and the process exits in time with status 0.
-func TestDrain(t *testing.T) {
+// TestShutdownFinishesRequestsInProgress stops a server under load. Requests in progress are finished, and the process exits in time with status 0.
+func TestShutdownFinishesRequestsInProgress(t *testing.T) {
 	s, target := start(t, harness.Options{})
 	c := &wire.Client{Target: target}
 	do(t, c, &wire.Request{Method: "PUT", Path: "/" + bucket}, 200)

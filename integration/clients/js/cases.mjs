@@ -1,5 +1,5 @@
 // Drives the server with the AWS SDK for JavaScript v3 and reports each case on a line of its own: PASS name, or FAIL
-// name followed by the stack and a line with a single dot. The SDK comes from the folder named by SDK_DIR.
+// name followed by the stack and a line with a single dot. The SDK comes from the directory named by SDK_DIR.
 
 import { createHash, randomBytes } from "node:crypto";
 import { createRequire } from "node:module";

@@ -18,7 +18,7 @@ const clients = {
 const withoutBucket = ["ListBuckets"];
 const date = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.000Z$/;
 
-// filled is the value with $names replaced. The SDK wants dates as such.
+// filled returns the value with $names replaced. The SDK requires Date objects for dates.
 function filled(value, names, dates = false) {
   if (typeof value === "string") {
     const text = value.replace(/\$(\w+)/g, (_, name) => names[name]);
@@ -29,13 +29,13 @@ function filled(value, names, dates = false) {
   return value;
 }
 
-// plain is the answer with what SDKs show in their own ways made text.
-async function plain(answer) {
-  if (answer instanceof Date) return answer.toISOString();
-  if (Array.isArray(answer)) return Promise.all(answer.map(plain));
-  if (!answer || typeof answer !== "object") return answer;
+// plain returns the response with SDK-specific types converted to text.
+async function plain(response) {
+  if (response instanceof Date) return response.toISOString();
+  if (Array.isArray(response)) return Promise.all(response.map(plain));
+  if (!response || typeof response !== "object") return response;
   const out = {};
-  for (const [k, v] of Object.entries(answer)) {
+  for (const [k, v] of Object.entries(response)) {
     if (k === "Body" || k === "AnnotationPayload") {
       out[k] = await v.transformToString();
     } else if (k === "Payload") {
@@ -52,7 +52,7 @@ async function plain(answer) {
   return out;
 }
 
-// differs tells what of want is not in got.
+// differs describes the part of want that got lacks.
 function differs(got, want, at = "") {
   if (want === "*") return got == null ? `${at} is missing` : null;
   if (want === null) return got == null ? null : `${at} is ${JSON.stringify(got)}, want none`;
@@ -83,16 +83,16 @@ async function step(s, names) {
     if (items !== s.count || pages < items) throw new Error(`${items} items on ${pages} pages, want ${s.count}`);
     return;
   }
-  let answer = {}, failed = null;
+  let response = {}, failed = null;
   try {
-    answer = await plain(await c.send(new sdk[op + "Command"](args)));
+    response = await plain(await c.send(new sdk[op + "Command"](args)));
   } catch (e) {
     if (!s.fails) throw e;
     failed = e.name;
   }
-  const wrong = differs(failed, filled(s.fails ?? null, names), "the error") ?? differs(answer, filled(s.out ?? {}, names));
-  if (wrong) throw new Error(`${wrong} in ${JSON.stringify(answer)}`);
-  for (const [name, path] of Object.entries(s.save ?? {})) names[name] = path.split(".").reduce((v, k) => v[k], answer);
+  const wrong = differs(failed, filled(s.fails ?? null, names), "the error") ?? differs(response, filled(s.out ?? {}, names));
+  if (wrong) throw new Error(`${wrong} in ${JSON.stringify(response)}`);
+  for (const [name, path] of Object.entries(s.save ?? {})) names[name] = path.split(".").reduce((v, k) => v[k], response);
 }
 
 let failed = false;

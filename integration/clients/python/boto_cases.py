@@ -395,7 +395,7 @@ def select():
 
 @case
 def not_implemented():
-    # An operation that is not there says so in S3's words instead of doing something else.
+    # An unimplemented operation returns S3's error instead of doing something else.
     want(code(S3.select_object_content, Bucket=BUCKET, Key="cond", Expression="select * from S3Object", ExpressionType="SQL",
               InputSerialization={"Parquet": {}}, OutputSerialization={"CSV": {}}), "NotImplemented")
 

@@ -1,4 +1,4 @@
-"""Drives the server with what stands under data engines: Arrow's filesystem (AWS's SDK for C++), object_store (Rust) and delta-rs, whose
+"""Drives the server with the libraries under data engines: Arrow's filesystem (AWS's SDK for C++), object_store (Rust) and delta-rs, whose
 commits are conditional writes. Each case is reported on a line of its own: PASS name, or FAIL name followed by the traceback and a line
 with a single dot."""
 
@@ -98,7 +98,7 @@ def delta():
     want(table.version(), 2)
     table.optimize.compact()
     table.vacuum(retention_hours=0, enforce_retention_duration=False, dry_run=False)
-    # Writers at the same time: each commit is the first of its number, or is made again.
+    # Writers at the same time: each commit is the first with its number, or is retried.
     failed = []
 
     def append(i):

@@ -36,16 +36,16 @@ def filled(value, names):
     return value
 
 
-def plain(op, answer):
-    """The answer with what SDKs show in their own ways made text."""
-    if isinstance(answer, datetime.datetime):
-        return answer.astimezone(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.000Z")
-    if isinstance(answer, list):
-        return [plain(op, a) for a in answer]
-    if not isinstance(answer, dict):
-        return answer
+def plain(op, response):
+    """Returns the response with SDK-specific types converted to text."""
+    if isinstance(response, datetime.datetime):
+        return response.astimezone(datetime.timezone.utc).strftime("%Y-%m-%dT%H:%M:%S.000Z")
+    if isinstance(response, list):
+        return [plain(op, a) for a in response]
+    if not isinstance(response, dict):
+        return response
     out = {}
-    for k, v in answer.items():
+    for k, v in response.items():
         if k in ("Body", "AnnotationPayload"):
             v = v.read().decode()
         elif k == "Payload" and op == "SelectObjectContent":
@@ -57,7 +57,7 @@ def plain(op, answer):
 
 
 def differs(got, want, at=""):
-    """What of want is not in got, or None."""
+    """Describes the part of want that got lacks, or returns None."""
     if want == "*":
         return None if got is not None else f"{at} is missing"
     if isinstance(want, str) and want.startswith("~"):
@@ -93,18 +93,18 @@ def step(s, names):
             raise AssertionError(f"{items} items on {pages} pages, want {s['count']}")
         return
     try:
-        answer = plain(op, getattr(c, xform_name(op))(**args))
+        response = plain(op, getattr(c, xform_name(op))(**args))
         failed = None
     except ClientError as e:
-        answer, failed = {}, e.response["Error"]["Code"]
+        response, failed = {}, e.response["Error"]["Code"]
         if "fails" not in s:
             raise
     if (d := differs(failed, filled(s.get("fails"), names), "the error")) is not None:
         raise AssertionError(d)
-    if (d := differs(answer, filled(s.get("out", {}), names))) is not None:
-        raise AssertionError(f"{d} in {answer}")
+    if (d := differs(response, filled(s.get("out", {}), names))) is not None:
+        raise AssertionError(f"{d} in {response}")
     for name, path in s.get("save", {}).items():
-        value = answer
+        value = response
         for part in path.split("."):
             value = value[part]
         names[name] = value

@@ -76,7 +76,7 @@ def tags():
     iam.untag_user(UserName="alice", TagKeys=[f"k{i}" for i in range(48)])
     assert iam.get_user(UserName="alice")["User"]["Tags"] == tag(Team="rot-grün", a="b c")
 
-    # Policies look at the tags of the sender, of the user that a call is about, and of the request.
+    # Policies look at the tags of the caller, of the user that a call is about, and of the request.
     helper = client("iam", iam.create_access_key(UserName="alice")["AccessKey"])
     same = {"StringEquals": {"iam:ResourceTag/team": "${aws:PrincipalTag/team}"}}
     asked = {"StringEquals": {"aws:RequestTag/team": "blue"}}
@@ -112,7 +112,7 @@ def access_keys():
     second = iam.create_access_key(UserName="alice")["AccessKey"]
     refused(409, "LimitExceeded", "Cannot exceed quota for AccessKeysPerUser: 2", iam.create_access_key, UserName="alice")
     iam.create_user(UserName="bob")
-    # The key of another user, and of the sender, who is meant if there is no name.
+    # The key of another user, and of the caller, who is the default user.
     missing = f"The Access Key with id {second['AccessKeyId']} cannot be found."
     refused(404, "NoSuchEntity", missing, iam.delete_access_key, UserName="bob", AccessKeyId=second["AccessKeyId"])
     refused(404, "NoSuchEntity", missing, iam.update_access_key, AccessKeyId=second["AccessKeyId"], Status="Inactive")
@@ -304,7 +304,7 @@ def roles():
         bad = bad.replace('"Resource"', f'"Principal": {{"AWS": "{user}"}}, "Resource"')
         refused(400, "MalformedPolicyDocument", message, iam.create_role, RoleName="bad", AssumeRolePolicyDocument=bad)
         refused(400, "MalformedPolicyDocument", message, iam.update_assume_role_policy, RoleName="writer", PolicyDocument=bad)
-    # Whom a role trusts is said by ARN or account, and not by exclusion.
+    # A trust policy names principals by ARN or account, not by exclusion.
     plain, owner = f'"Principal": {{"AWS": "{user}"}}', client("s3").list_buckets()["Owner"]["ID"]
     for message, principal in (
         ("Has prohibited field NotPrincipal", plain.replace("Principal", "NotPrincipal")),
@@ -509,7 +509,7 @@ def own_account():
 
 
 def s3():
-    """A user that this protocol made uses S3, as far as its policies and those of its group say."""
+    """A user created through IAM uses S3, as far as its own and its group's policies allow."""
     root = client("s3")
     for bucket in "open", "closed":
         root.create_bucket(Bucket=bucket + "-iam")

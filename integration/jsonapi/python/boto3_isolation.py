@@ -19,7 +19,7 @@ UNBUILT = {"InvalidAction", "UnknownOperationException", "NotImplemented"}
 # Their endpoints or their signatures are not this server's.
 ELSEWHERE = {"ListDirectoryBuckets", "CreateSession", "WriteGetObjectResponse", "AssumeRoleWithSAML"}
 REFUSED = {"AccessDenied", "AccessDeniedException", "403", "NoSuchEntity", "NotFoundException", "KMS.NotFoundException", "ResourceNotFoundException", "NoSuchUpload"}
-# What single actions say of a thing that is not the sender's.
+# The errors of particular actions for a resource of another account.
 ALSO = dict(CreateBucket="BucketAlreadyExists", RenameObject="NoSuchKey", ListRetirableGrants="InvalidArnException", AssumeRoleWithWebIdentity="InvalidIdentityToken")
 BLOCK = b"x" * (512 << 10)
 PRIVATE_KEY = subprocess.check_output("openssl genrsa 2048".split(), text=True)
@@ -28,7 +28,7 @@ PUBLIC_KEY, CERTIFICATE = (subprocess.check_output(["openssl", *a.split()], inpu
 SAME = dict(TargetKeyId="KeyId", DestinationKeyId="KeyId", SourceKeyId="KeyId", SSEKMSKeyId="KeyId", PermissionsBoundary="PolicyArn",
             PolicySourceArn="Arn", CallerArn="Arn", RetiringPrincipal="Arn", GranteePrincipal="Arn",
             KmsKeyArn="KeyId", ParentSnapshotId="SnapshotId", FirstSnapshotId="SnapshotId", SecondSnapshotId="SnapshotId")
-# Values that the shapes do not tell.
+# Values that cannot be derived from the shapes.
 VALID = dict(PolicyDocument=policy(allow("s3:*")), Policy=policy(allow("*", "*")), PolicyInputList=[policy(allow("s3:*"))], ActionNames=["s3:GetObject"],
              Password="Long-enough-1", VersionId="v1", Operations=["Decrypt"], Url="https://example.com", ThumbprintList=["a" * 40],
              AssumeRolePolicyDocument=policy(dict(Effect="Allow", Principal={"Service": "ec2.amazonaws.com"}, Action="sts:AssumeRole")),
@@ -52,7 +52,7 @@ GLOBAL = {("CreateGrant", "GranteePrincipal"), ("CreateGrant", "RetiringPrincipa
 
 
 def furnish(a):
-    """Makes one of each thing in an account. Returns the ways to name them, by parameter."""
+    """Creates one resource of each kind in an account. Returns the ways to name them, by parameter."""
     n, iam, kms = unique(), a.iam, a.kms
     user = a.user(allow("s3:*"), name=n)
     group = iam.create_group(GroupName=n)["Group"]["Arn"]
@@ -104,7 +104,7 @@ def example(name, shape):
 
 
 def actions(who):
-    """Yields client, action and members. What changes something comes last, so that it does not spoil the other cases."""
+    """Yields client, action and members. Actions that change state come last, so that they do not affect the other cases."""
     for client in who.s3, who.ebs, who.kms, who.sts, who.iam:
         model = client.meta.service_model
         for action in sorted(set(model.operation_names) - ELSEWHERE, key=lambda a: (not a.startswith(("Get", "List", "Describe")), a.startswith(("Create", "Upload")), a)):
@@ -153,7 +153,7 @@ def state(who, things):
 def attack(as_user):
     victim, attacker = account(), account()
     theirs, mine = furnish(victim), furnish(attacker)
-    # For each name of the victim, one that nobody has.
+    # For each name of the victim's resources, a name that does not exist.
     twins = {theirs["UserName"][0]: unique(), theirs["KeyId"][0]: str(uuid.uuid4()), theirs["GrantId"][0]: "0" * 64, theirs["AccessKeyId"][0]: "AKIA" + "Q" * 16}
     twins |= {id: id[:5] + "2" * 8 + id[13:] for m in ("SnapshotId", "SSHPublicKeyId", "CertificateId", "JobId") for id in theirs[m]}
 
@@ -171,13 +171,13 @@ def attack(as_user):
         cases = [(m, request(shape, mine) | {m: value}) for m in named for value in theirs[SAME.get(m, m)]]
         if not any(a == action for a, _ in GLOBAL) and request(shape, theirs) not in [r for _, r in cases]:
             cases.append((None, request(shape, theirs)))
-        answers = collections.defaultdict(dict)
+        responses = collections.defaultdict(dict)
         for member, r in cases:
             r = completed(action, r, mine)
             code, text = send(client, action, r)
             if code in UNBUILT:
                 break
-            answers[member][code] = text
+            responses[member][code] = text
             tried[service].add(action)
             outcomes[service, code] += 1
             if any(secret in text and secret not in repr(r) for secret in [victim.id, *twins]):
@@ -191,7 +191,7 @@ def attack(as_user):
                 other = send(client, action, completed(action, twin, mine))
                 if code != other[0] or code and absent(text) != absent(other[1]):
                     faults.append(("differs from what is absent", action, r, code, text, other))
-        for member, got in answers.items():  # a member need not take every way to name a thing, but one of them
+        for member, got in responses.items():  # a member must accept at least one way to name a resource
             if member and not got.keys() & {None, ALSO.get(action), *REFUSED}:
                 faults.append(("is not well formed", action, member, got))
     print({service: len(names) for service, names in tried.items()}, dict(outcomes))

@@ -1,4 +1,4 @@
-"""The roles of instances, imports and replication: who may pass them, and that what they may not do does not happen."""
+"""The roles of instances, imports and replication: who may pass them, and that their permissions are enforced."""
 from fixture import account, allow, fails, main, policy, until
 
 

@@ -84,11 +84,11 @@ def allow(action, to=None, **more):
 
 def fails(code, call, **parameters):
     try:
-        answer = call(**parameters)
+        response = call(**parameters)
     except ClientError as e:
         assert e.response["Error"]["Code"] == code, e
         return e.response
-    raise AssertionError(f"not {code}: {answer}")
+    raise AssertionError(f"not {code}: {response}")
 
 
 def pages(client, action, member, **parameters):
