@@ -12,13 +12,13 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// connectionPath is an address, as it is dialled from a namespace.
+// connectionPath is a destination address and the namespace from which it is dialled.
 type connectionPath struct {
 	from *link.Namespace
 	addr string
 }
 
-// closed checks that none of the ways is open, all at the same time.
+// closed checks, concurrently, that no connection can be opened on any of the paths.
 func closed(t *testing.T, ways ...connectionPath) {
 	var all sync.WaitGroup
 	for _, w := range ways {
@@ -52,7 +52,7 @@ func TestACLsAcrossHosts(t *testing.T) {
 		t.Error("an open connection passes")
 	}
 
-	// Replies need an entry. The own subnet and the resolver need none.
+	// Replies need an ACL entry. Traffic within the subnet and to the resolver needs none.
 	r.acls["subnet-2"] = netfw.ACL{Ingress: acl.Ingress}
 	web.host.kill()
 	web.host.start()

@@ -26,7 +26,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// flood sends packets to a port of another guest as fast as it goes, until stopped, and returns how many.
+// flood sends packets to a port of another guest as fast as possible. The returned function stops it and returns the
+// number of packets sent.
 func (g *guest) flood(to string, port uint16) (stop func() int64) {
 	var n atomic.Int64
 	done, ended := make(chan struct{}), make(chan struct{})
@@ -89,7 +90,7 @@ func TestRestartChangesNothingOnTheWire(t *testing.T) {
 	got := b.watch(udpTo(9000))
 	stop := a.slow("10.0.0.11", 9000)
 	for range 5 {
-		// As after kill -9: nothing was closed in order. (Close lets go of descriptors and ends services.)
+		// Simulate kill -9. Close only releases descriptors and stops services; it leaves the state in the kernel.
 		testutil.Must(t, c.host.Close())
 		c.open()
 		c.apply(n)
@@ -104,7 +105,7 @@ func TestRestartChangesNothingOnTheWire(t *testing.T) {
 		}
 	}
 	sent := stop()
-	if n := settle(got, sent); n != sent {
+	if n := waitForCount(got, sent); n != sent {
 		t.Errorf("%d of %d packets arrived", n, sent)
 	}
 	if _, ok := ask(conn); !ok {
@@ -117,7 +118,7 @@ func TestRestartChangesNothingOnTheWire(t *testing.T) {
 		t.Errorf("links and routes were\n%s\nand are\n%s", links, now)
 	}
 
-	// What an earlier process left and nobody wants goes with the first change, and what is missing comes back.
+	// The first change deletes unwanted objects that an earlier process left, and restores missing objects.
 	testutil.Must(t, exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "nft", "add chain inet aureole stray; add rule inet aureole i_sg-2 accept; delete element inet aureole m4_sg-1 { 10.0.0.10 }").Run())
 	testutil.Must(t, c.host.Close())
 	c.open()
@@ -131,7 +132,7 @@ func TestRestartChangesNothingOnTheWire(t *testing.T) {
 	}
 }
 
-// slow sends packets one by one, a thousand a second, until stopped, and returns how many.
+// slow sends a thousand packets per second. The returned function stops it and returns the number of packets sent.
 func (g *guest) slow(to string, port uint16) (stop func() int64) {
 	var n int64
 	done, ended := make(chan struct{}), make(chan struct{})
@@ -154,7 +155,7 @@ func (g *guest) slow(to string, port uint16) (stop func() int64) {
 
 var operState = regexp.MustCompile(` state [A-Z]+|NO-CARRIER,`)
 
-// listing is all that iproute2 knows of a namespace.
+// listing returns the state of a namespace as iproute2 prints it.
 func listing(t *testing.T, ns *link.Namespace) string {
 	t.Helper()
 	var all strings.Builder
@@ -187,7 +188,7 @@ func TestSweepRemovesLeftovers(t *testing.T) {
 	other := c.network("vpc-e3", "10.0.0.0/16")
 	testutil.Must(t, c.host.Apply(t.Context(), *other))
 
-	// The process dies, and meanwhile a guest, a waiting tap and a whole network are given up.
+	// The process dies. While it is down, a guest, an unplugged tap and a whole network are deleted.
 	testutil.Must(t, c.host.Close())
 	c.open()
 	n.Interfaces = n.Interfaces[1:2]
@@ -221,8 +222,8 @@ func TestSweepRemovesLeftovers(t *testing.T) {
 	}
 }
 
-// A chain that is deleted and made anew in one transaction lets packets through in between. Ours are refilled in place: no
-// packet that neither the old nor the new rules allow may arrive while they are replaced.
+// A chain that is deleted and created again in one transaction lets packets through in between, so chains are refilled
+// in place. No packet that both the old and the new rules deny may arrive while the rules are replaced.
 func TestReplacementLetsNothingThrough(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-e4", "10.0.0.0/16")
@@ -233,7 +234,7 @@ func TestReplacementLetsNothingThrough(t *testing.T) {
 	stop := a.flood("10.0.0.11", 9000)
 	time.Sleep(50 * time.Millisecond)
 	rules := func(k int) []netfw.Rule {
-		// All different, and none for the port that is flooded.
+		// The rules differ in each round, and none allows the flooded port.
 		return []netfw.Rule{cidr(netfw.TCP, 1+k, 100+k, "0.0.0.0/0"), cidr(netfw.UDP, 100+k, 8999, "0.0.0.0/0"), fromGroup(netfw.UDP, 9001, 9100+k, "sg-1")}
 	}
 	const rounds = 100
@@ -244,7 +245,7 @@ func TestReplacementLetsNothingThrough(t *testing.T) {
 		c.apply(n)
 	}
 	sent := stop()
-	if got := settle(forbidden, 1); got != 0 {
+	if got := waitForCount(forbidden, 1); got != 0 {
 		t.Errorf("%d of %d forbidden packets passed in %d replacements", got, sent, rounds)
 	}
 	if s := b.status(); s.DeniedIn < uint64(sent)/2 {
@@ -259,7 +260,7 @@ func TestReplacementLetsNothingThrough(t *testing.T) {
 	var total int64
 	for k := range 50 {
 		n.Groups[1].Ingress = append(rules(k), cidr(netfw.UDP, 9000, 9000, "0.0.0.0/0"))
-		// Every packet is a new flow, so that none passes as an answer.
+		// Every packet starts a new flow, so that no packet passes as part of an established connection.
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -271,12 +272,12 @@ func TestReplacementLetsNothingThrough(t *testing.T) {
 		<-done
 		total += 100
 	}
-	if got := settle(allowed, total); got != total {
+	if got := waitForCount(allowed, total); got != total {
 		t.Errorf("%d of %d allowed packets arrived", got, total)
 	}
 }
 
-// What a process that was killed in the middle left half made is finished or made anew.
+// Devices that a killed process left incomplete are completed or created again.
 func TestIncompleteDevicesAreCompletedOrRecreated(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	const id, eni = "vpc-00000000000e5e5e5", "eni-00000000000e5e5e5"
@@ -312,6 +313,6 @@ func TestIncompleteDevicesAreCompletedOrRecreated(t *testing.T) {
 	}
 	a.mustNotReach("10.0.0.11:80")
 	if !a.pings("10.0.0.1") {
-		t.Error("the router does not answer")
+		t.Error("the router does not reply to a ping")
 	}
 }

@@ -34,7 +34,7 @@ func crowd(n *netfw.Network, interfaces int) {
 	}
 }
 
-// A pair is two interfaces of a network whose guests do not read, so that only the way of a packet is measured.
+// A pair is two interfaces of a network whose guests do not read, so that only the packet path is measured.
 type pair struct {
 	c    *cloud
 	n    *netfw.Network
@@ -42,7 +42,7 @@ type pair struct {
 	next int // number of the next new flow
 }
 
-// pairAmong makes a network with so many interfaces, two of them plugged, or all.
+// pairAmong creates a network with count interfaces. It plugs two of them, or every one if all is true.
 func pairAmong(b *testing.B, c *cloud, id, cidr string, count int, all bool) *pair {
 	p := &pair{c: c, n: c.network(id, cidr)}
 	p.n.Groups = []netfw.Group{openGroup("sg-1")}
@@ -88,7 +88,7 @@ func (p *pair) write(b *testing.B, from int, f []byte) {
 	}
 }
 
-// known sends packets of one flow that was answered.
+// known sends packets of one established flow.
 func (p *pair) known(b *testing.B, packets int) time.Duration {
 	existing := p.frame(0, 1, 9000)
 	p.write(b, 0, existing)
@@ -100,7 +100,7 @@ func (p *pair) known(b *testing.B, packets int) time.Duration {
 	return time.Since(begin)
 }
 
-// fresh sends the first packets of as many flows.
+// fresh sends packets that each start a new flow.
 func (p *pair) fresh(b *testing.B, packets int) time.Duration {
 	f := p.frame(0, 1, 0)
 	begin := time.Now()
@@ -113,9 +113,10 @@ func (p *pair) fresh(b *testing.B, packets int) time.Duration {
 	return time.Since(begin)
 }
 
-// What a packet costs from one tap to another in a network of two interfaces, in one with the rules of many, and in one with
-// the taps and routes of many too, in turns, so that what else the machine does meets all. Tracked flows are taken away after each round: with them in its table the kernel takes longer for
-// every new one, wherever that is.
+// BenchmarkPackets measures the cost of a packet from one tap to another in three networks: with two interfaces, with
+// the rules of many interfaces, and with their taps and routes too. The networks take turns, so that background load
+// affects them equally. Tracked flows are flushed after each round, because they slow down the creation of new flows in
+// every namespace.
 func BenchmarkPackets(b *testing.B) {
 	const many, packets = 2000, 2000
 	c := newCloud(b, netfw.Config{})
@@ -129,7 +130,7 @@ func BenchmarkPackets(b *testing.B) {
 			var took [3][]float64
 			for round := 0; b.Loop(); round++ {
 				for k := range pairs {
-					k = (k + round) % len(pairs) // none is always the first
+					k = (k + round) % len(pairs) // rotate which network goes first
 					d := kind.run(pairs[k], b, packets)
 					took[k] = append(took[k], float64(d.Nanoseconds())/packets)
 					b.StopTimer()
@@ -161,7 +162,7 @@ func flushFlows(tb testing.TB, network string) {
 	testutil.Must(tb, ns.Handle.ConntrackTableFlush(netlink.ConntrackTable))
 }
 
-// What a change costs with few interfaces and with many.
+// BenchmarkInterfaces measures the cost of a change with few interfaces and with many.
 func BenchmarkInterfaces(b *testing.B) {
 	for _, count := range []int{2, 2000, 5000} {
 		c := newCloud(b, netfw.Config{})

@@ -16,10 +16,11 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/tunnel"
 )
 
-// UDP ports between hosts. They are not the usual ones, which container engines and VPNs on the same machines may use.
+// UDP ports between hosts. They differ from the standard ports, which container engines and VPNs on the same hosts may
+// use.
 const (
 	OverlayPort = 14789 // VXLAN
-	TunnelPort  = 14790 // the same, encrypted
+	TunnelPort  = 14790 // VXLAN inside the encrypted tunnel
 )
 
 // MaxVNI is the largest VXLAN network identifier.
@@ -28,18 +29,18 @@ const MaxVNI = 1<<24 - 1
 // publicVNI identifies the overlay that carries packets for the public addresses of other hosts.
 const publicVNI = 0
 
-// Cluster is what a host knows of the others. All addresses are IPv4.
+// Cluster describes the other hosts of the cluster. All addresses are IPv4.
 type Cluster struct {
-	// Self is the address at which the others reach this host. It cannot change while the Host is open.
+	// Self is the address at which the other hosts reach this host. It cannot change while the Host is open.
 	Self netip.Addr
-	// Hosts are the addresses of the others.
+	// Hosts are the addresses of the other hosts.
 	Hosts []netip.Addr
-	// Closed are further addresses of the others. Guests reach of them what they reach of this host.
+	// Closed are further addresses of the other hosts. Guests can reach only the same services there as on this host.
 	Closed []netip.Addr
 	// Public maps the public addresses on other hosts to those hosts.
 	Public map[netip.Addr]netip.Addr
-	// MayHaveMoved is asked before each answer to ARP for a public address of this host. It reports that the address may have
-	// moved without this host's knowledge. Nil means never.
+	// MayHaveMoved is called before each ARP reply for a public address of this host. It reports that the address may
+	// have moved without this host's knowledge. Nil means never.
 	MayHaveMoved link.MovedFunc
 }
 
@@ -107,7 +108,7 @@ func (h *Host) admit(ctx context.Context, want Cluster) error {
 	return h.cluster.tunnel.SetPeers(want.Hosts)
 }
 
-// join opens what the overlays of all networks share.
+// join sets up the resources that the overlays of all networks share.
 func (h *Host) join(ctx context.Context, self netip.Addr) error {
 	nic, err := link.InterfaceWith(self)
 	if err != nil {
@@ -137,7 +138,8 @@ func (h *Host) join(ctx context.Context, self netip.Addr) error {
 	return nil
 }
 
-// announce makes a host of a cluster answer for the public addresses of its networks. The caller holds h.allocate.
+// announce makes a host of a cluster reply to ARP requests for the public addresses of its networks. The caller holds
+// h.allocate.
 func (h *Host) announce() error {
 	if h.announcer == nil {
 		return nil

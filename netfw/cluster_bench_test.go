@@ -13,7 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// barePair connects two taps on machines of their own by the kernel's VXLAN and routes alone: no rules, no tracking.
+// barePair connects two taps on separate simulated hosts using only the kernel's VXLAN and routes, without firewall
+// rules or connection tracking.
 func (r *region) barePair() *pair {
 	p := &pair{}
 	for k := range byte(2) {
@@ -31,7 +32,8 @@ func (r *region) barePair() *pair {
 	return p
 }
 
-// deliver writes packets of an answered flow to one tap and reads each from the other, and returns nanoseconds for each.
+// deliver writes packets of an established flow to one tap and reads them from the other. It returns the nanoseconds
+// per packet.
 func (p *pair) deliver(b *testing.B, size, packets int) float64 {
 	buf := make([]byte, 2000)
 	send := func(from, packets int) {
@@ -54,7 +56,8 @@ func (p *pair) deliver(b *testing.B, size, packets int) float64 {
 	return float64(time.Since(began).Nanoseconds()) / float64(packets)
 }
 
-// What a packet takes from a tap on one host to a tap on another, in turns with the kernel's VXLAN alone.
+// BenchmarkBetweenHosts measures the time of a packet from a tap on one host to a tap on another, alternating with
+// plain VXLAN as a baseline.
 func BenchmarkBetweenHosts(b *testing.B) {
 	for _, secret := range []string{"", "secret"} {
 		for _, size := range []int{64, 1300} {
@@ -77,8 +80,8 @@ func BenchmarkBetweenHosts(b *testing.B) {
 	}
 }
 
-// How long a public address takes to another host, in a network with 5,000 interfaces that all have one. The three hosts are
-// told one after the other.
+// BenchmarkMoveAddress measures how long a public address takes to move to another host, in a network of 5,000
+// interfaces with public addresses. The three hosts apply the change one after the other.
 func BenchmarkMoveAddress(b *testing.B) {
 	r := newRegion(b, Call{Masquerade: true})
 	from, to := r.guest(0, "vpc-1", "10.1.0.10", "203.0.113.5", "sg-1"), r.guest(1, "vpc-1", "10.1.0.11", "", "sg-1")

@@ -24,12 +24,12 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-const roleMember = "member" // serves Member at descriptor 3
+const roleHost = "host" // serves HostRPC at descriptor 3
 
-// Member is a Host in a process of its own, which has the namespace of a simulated machine.
-type Member struct{ host *netfw.Host }
+// HostRPC exposes a Host that runs in its own process, in the namespace of a simulated host.
+type HostRPC struct{ host *netfw.Host }
 
-// Call holds the arguments of all methods of Member.
+// Call holds the arguments of all methods of HostRPC.
 type Call struct {
 	Prefix             string
 	Secret             []byte
@@ -41,7 +41,7 @@ type Call struct {
 }
 
 func playMember() error {
-	s, m := rpc.NewServer(), &Member{}
+	s, m := rpc.NewServer(), &HostRPC{}
 	if err := s.Register(m); err != nil {
 		return err
 	}
@@ -49,13 +49,13 @@ func playMember() error {
 	return m.host.Close()
 }
 
-func (m *Member) Open(c Call, _ *Call) (err error) {
+func (m *HostRPC) Open(c Call, _ *Call) (err error) {
 	m.host, err = netfw.Open(context.Background(), netfw.Config{Prefix: c.Prefix, TunnelSecret: c.Secret, Masquerade: c.Masquerade,
 		Services: []netfw.Service{{Protocol: netfw.TCP, Addr: c.Cluster.Self, Port: 9000}}})
 	return err
 }
 
-func (m *Member) Apply(c Call, _ *Call) (err error) {
+func (m *HostRPC) Apply(c Call, _ *Call) (err error) {
 	if c.Cluster.Self.IsValid() {
 		output := time.Now()
 		c.Cluster.MayHaveMoved = func(_ netip.Addr, claimed time.Time) bool { return claimed.After(output) }
@@ -68,30 +68,30 @@ func (m *Member) Apply(c Call, _ *Call) (err error) {
 	return errors.Join(err, swept)
 }
 
-func (m *Member) PrepareTap(c Call, _ *Call) error {
+func (m *HostRPC) PrepareTap(c Call, _ *Call) error {
 	_, err := m.host.PrepareTap(context.Background(), c.Network, c.Interface)
 	return err
 }
 
-func (m *Member) Plug(c Call, _ *Call) error {
+func (m *HostRPC) Plug(c Call, _ *Call) error {
 	return m.host.Plug(context.Background(), c.Network, c.Interface)
 }
 
-func (m *Member) Connections(c Call, out *Call) (err error) {
+func (m *HostRPC) Connections(c Call, out *Call) (err error) {
 	out.Connections, err = m.host.Connections(context.Background(), c.Network, c.Interface)
 	return err
 }
 
-func (m *Member) Track(c Call, _ *Call) error {
+func (m *HostRPC) Track(c Call, _ *Call) error {
 	return m.host.Track(context.Background(), c.Network, c.Interface, c.Connections)
 }
 
-// A region is three hosts on a bridge. The namespace of the bridge is also a machine outside, for which the public
-// addresses are on the link.
+// A region is three hosts on a bridge. The namespace of the bridge also acts as an external client, for which the
+// public addresses are on-link.
 type region struct {
 	t      testing.TB
 	lan    *link.Namespace
-	hosts  []*member
+	hosts  []*testHost
 	groups []netfw.Group
 	acls   map[string]netfw.ACL
 	guests []*clusterGuest
@@ -100,18 +100,18 @@ type region struct {
 // The hosts' addresses are also those of the networks' router and resolver, which must not matter.
 const lanAddr = "10.0.0.254"
 
-// farAddr is another address of the machine outside, which guests can reach.
+// farAddr is another address of the external client, which guests can reach.
 const farAddr = "198.51.100.9"
 
 var secondSubnet = netip.MustParsePrefix("10.2.0.0/16")
 
-type member struct {
+type testHost struct {
 	t        testing.TB
 	settings Call
 	addr     netip.Addr
 	further  []netip.Addr // its other addresses
 	ns       *link.Namespace
-	cut      bool // it is told nothing
+	cut      bool // the host receives no updates
 	process  *exec.Cmd
 	client   *rpc.Client
 }
@@ -141,7 +141,7 @@ func newRegion(t testing.TB, settings Call) *region {
 	shell(t, r.lan, `ip link add br0 address 02:00:00:00:ff:ff up type bridge; ip addr add %s/24 dev br0; ip addr add %s/32 dev br0
 		ip route add 203.0.113.0/24 dev br0 src %[2]s`, lanAddr, farAddr)
 	for k := range byte(3) {
-		m := &member{t: t, settings: settings, addr: netip.AddrFrom4([4]byte{10, 0, 0, 1 + k})}
+		m := &testHost{t: t, settings: settings, addr: netip.AddrFrom4([4]byte{10, 0, 0, 1 + k})}
 		m.settings.Prefix, m.settings.Cluster.Self = fmt.Sprintf("h%d", k), m.addr
 		m.ns = r.machine(m.settings.Prefix, m.addr)
 		m.start()
@@ -152,7 +152,7 @@ func newRegion(t testing.TB, settings Call) *region {
 	return r
 }
 
-// machine puts a namespace on the bridge.
+// machine creates a namespace and connects it to the bridge.
 func (r *region) machine(name string, addr netip.Addr) *link.Namespace {
 	ns := namespace(r.t, name)
 	shell(r.t, r.lan, "ip link add name %s up master br0 type veth peer name eth0 netns %[1]s", name)
@@ -160,28 +160,28 @@ func (r *region) machine(name string, addr netip.Addr) *link.Namespace {
 	return ns
 }
 
-func (m *member) start() {
+func (m *testHost) start() {
 	exe, err := os.Executable()
 	testutil.Must(m.t, err)
 	ends, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	testutil.Must(m.t, err)
 	theirs := os.NewFile(uintptr(ends[1]), "calls")
 	m.process = exec.Command("nsenter", "--net="+link.Dir+"/"+m.ns.Name, exe)
-	m.process.Env = append(os.Environ(), roleVar+"="+roleMember, "GORACE=halt_on_error=1 atexit_sleep_ms=0")
+	m.process.Env = append(os.Environ(), roleVar+"="+roleHost, "GORACE=halt_on_error=1 atexit_sleep_ms=0")
 	m.process.Stderr, m.process.ExtraFiles = os.Stderr, []*os.File{theirs}
 	testutil.Must(m.t, errors.Join(m.process.Start(), theirs.Close()))
 	m.client = rpc.NewClient(os.NewFile(uintptr(ends[0]), "calls"))
 	m.call("Open", m.settings)
 }
 
-func (m *member) kill() {
+func (m *testHost) kill() {
 	testutil.Must(m.t, m.process.Process.Kill())
 	_, _ = m.process.Wait(), m.client.Close()
 	m.client = nil
 }
 
-// leave makes the member a single host without networks, and looks for what is left.
-func (m *member) leave() {
+// leave turns the host into a single host without networks, and checks for leftovers.
+func (m *testHost) leave() {
 	stop := func() { testutil.Must(m.t, errors.Join(m.client.Close(), m.process.Wait())) }
 	if m.client != nil {
 		stop()
@@ -197,19 +197,19 @@ func (m *member) leave() {
 	}
 }
 
-func (m *member) call(method string, c Call) (out Call) {
+func (m *testHost) call(method string, c Call) (out Call) {
 	m.t.Helper()
-	testutil.Must(m.t, m.client.Call("Member."+method, c, &out))
+	testutil.Must(m.t, m.client.Call("HostRPC."+method, c, &out))
 	return out
 }
 
-// inside runs a script in the member's namespace of a network.
-func (m *member) inside(network, script string) string {
+// inside runs a script in the host's namespace of a network.
+func (m *testHost) inside(network, script string) string {
 	m.t.Helper()
 	return shell(m.t, &link.Namespace{Name: netfw.NamespaceName(m.settings.Prefix, network)}, "%s", script)
 }
 
-// apply tells each living host the state of the region: two networks with the same addresses.
+// apply sends the state of the region, two networks with the same addresses, to each running host.
 func (r *region) apply() {
 	r.t.Helper()
 	for _, m := range r.hosts {
@@ -231,7 +231,7 @@ func (r *region) apply() {
 	}
 }
 
-func (r *region) network(m *member, vni int) netfw.Network {
+func (r *region) network(m *testHost, vni int) netfw.Network {
 	block := []netip.Prefix{netip.MustParsePrefix("10.0.0.0/24"), netip.MustParsePrefix("10.1.0.0/24")}
 	n := netfw.Network{ID: fmt.Sprintf("vpc-%d", vni), VNI: vni, CIDRs: block[:1], Groups: slices.Clone(r.groups)}
 	for _, g := range r.guests {
@@ -263,8 +263,8 @@ func (r *region) network(m *member, vni int) netfw.Network {
 // A clusterGuest is a guest of a region.
 type clusterGuest struct {
 	guest
-	host *member
-	also *member                 // the other host, while it moves
+	host *testHost
+	also *testHost               // the other host, while the guest migrates
 	out  atomic.Pointer[os.File] // the tap that gets its frames
 }
 
@@ -284,7 +284,7 @@ func (r *region) place(host int, network, ip, public, group string) *clusterGues
 	return g
 }
 
-func (g *clusterGuest) plug(m *member) (tap *os.File) {
+func (g *clusterGuest) plug(m *testHost) (tap *os.File) {
 	c := Call{Network: g.netID, Interface: g.iface.ID}
 	m.call("PrepareTap", c)
 	testutil.Must(g.t, m.ns.Do(func() error { tap = openTap(g.t, netfw.TapName(m.settings.Prefix, g.iface.ID)); return nil }))
@@ -293,7 +293,7 @@ func (g *clusterGuest) plug(m *member) (tap *os.File) {
 	return tap
 }
 
-// guest adds a running machine that answers at ports 80 and 81.
+// guest adds a running guest that listens on ports 80 and 81.
 func (r *region) guest(host int, network, ip, public, group string) *clusterGuest {
 	g := r.place(host, network, ip, public, group)
 	var err error
@@ -320,7 +320,8 @@ func (g *clusterGuest) connect(tap *os.File) {
 	g.pumps.Go(func() { g.pump(tap, g.nic) })
 }
 
-// move takes a running guest to another host in the steps of a live migration. It calls meanwhile when both have a tap.
+// move takes a running guest to another host in the steps of a live migration. It calls meanwhile when both hosts have
+// a tap.
 func (r *region) move(g *clusterGuest, host int, meanwhile func()) {
 	g.also = r.hosts[host]
 	r.apply()
@@ -337,7 +338,7 @@ func (r *region) move(g *clusterGuest, host int, meanwhile func()) {
 	r.apply()
 }
 
-// seenAs waits until addr answers a namespace, and checks which source it saw.
+// seenAs waits until addr responds to a namespace, and checks which source address the listener saw.
 func seenAs(t testing.TB, from *link.Namespace, addr, want string) {
 	t.Helper()
 	var as string

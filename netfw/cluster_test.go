@@ -33,7 +33,7 @@ func connection(t testing.TB, from, to *link.Namespace, host string, port int) (
 		return err
 	}))
 	t.Cleanup(func() { _, _ = ends[0].Close(), ends[1].Close() })
-	for _, c := range ends { // a probe would make a host track again what it has forgotten
+	for _, c := range ends { // a keepalive probe would make a host track a forgotten connection again
 		testutil.Must(t, c.(*net.TCPConn).SetKeepAlive(false))
 	}
 	return ends
@@ -65,7 +65,7 @@ func TestGroupsAcrossHosts(t *testing.T) {
 	seenAs(t, twin.ns, "10.0.0.10:81", "10.0.0.11")
 	closed(t, connectionPath{twin.ns, "10.0.0.12:80"}, connectionPath{friend.ns, "10.0.0.10:81"})
 
-	// These guests send 1,500 bytes, like those that began on a single host.
+	// These guests use an MTU of 1,500 bytes, like guests that were started on a single host.
 	ends := connection(t, friend.ns, web.ns, "10.0.0.10", 90)
 	testutil.Must(t, carry(ends[0], ends[1], make([]byte, 1<<20), 30*time.Second))
 	testutil.Must(t, carry(ends[1], ends[0], make([]byte, 1<<20), 30*time.Second))
@@ -76,7 +76,8 @@ func TestGroupsAcrossHosts(t *testing.T) {
 		t.Errorf("DNS: %s", output)
 	}
 
-	// Packets pass without the server, and the next one keeps the connections and catches up.
+	// Packets pass while the process is down. The next process keeps the connections and applies the changes that it
+	// missed.
 	r.hosts[0].kill()
 	seenAs(t, friend.ns, "10.0.0.10:80", "10.0.0.11")
 	r.guests = []*clusterGuest{web, friend}
@@ -96,7 +97,7 @@ func TestGroupsAcrossHosts(t *testing.T) {
 }
 
 // inject sends a VXLAN packet of vpc-1 for a guest's UDP port 7, which claims to be from a host and a source address.
-func inject(t *testing.T, from *link.Namespace, claimed *member, source string, to *clusterGuest, text string) {
+func inject(t *testing.T, from *link.Namespace, claimed *testHost, source string, to *clusterGuest, text string) {
 	t.Helper()
 	frame := udp(link.HostMAC(claimed.addr), link.HostMAC(to.host.addr), source, to.ip(), 7, 7, text)
 	sendUDP(t, from, netip.AddrPortFrom(to.host.addr, netfw.OverlayPort).String(), append([]byte{8, 0, 0, 0, 0, 0, 1, 0}, frame...))
@@ -144,7 +145,7 @@ func TestForgedSourcesFromOtherHosts(t *testing.T) {
 	inject(t, owner.host.ns, owner.host, owner.ip(), victim, "true")
 	expect("true")
 
-	// A guest reaches of other hosts what it reaches of its own.
+	// A guest can reach only the same services on other hosts as on its own host.
 	listenIn(t, victim.host.ns, 9000)
 	listenIn(t, victim.host.ns, 22)
 	seenAs(t, tenant.ns, "10.0.0.1:9000", "10.0.0.2")
@@ -184,7 +185,7 @@ func TestPublicAddressesFollowTheirInterfaces(t *testing.T) {
 		holders[k].listen(100 + k)
 	}
 	caller := r.guest(2, "vpc-2", "10.1.0.10", "203.0.113.9", "sg-1")
-	// The machine outside never asks again, so only an announcement helps it.
+	// The external client never repeats its ARP request, so only an announcement updates its cache.
 	shell(t, r.lan, "echo 3600000 > /proc/sys/net/ipv4/neigh/br0/base_reachable_time_ms; echo 3600 > /proc/sys/net/ipv4/neigh/br0/delay_first_probe_time")
 	for k, g := range holders {
 		if k == 2 {
@@ -212,12 +213,13 @@ func TestHostThatIsCutOffYieldsAnAddress(t *testing.T) {
 	seenAs(t, r.lan, "203.0.113.5:80", farAddr)
 	former.host.cut, r.guests = true, nil
 	r.place(1, "vpc-1", "10.1.0.11", "203.0.113.5", "sg-1")
-	testutil.Eventually(t, "one host answers", func() bool {
+	testutil.Eventually(t, "only one host replies", func() bool {
 		return strings.Contains(shell(t, r.lan, "busybox arping -c 1 -w 1 -I br0 203.0.113.5 || true"), "Received 1 response")
 	})
 }
 
-// After each move the side that accepted a connection sends first. No group would let it begin one.
+// After each move, the side that accepted a connection sends first. No security group would let that side open a new
+// connection.
 func TestConnectionsOutliveMoves(t *testing.T) {
 	for _, masquerade := range []bool{true, false} {
 		t.Run(fmt.Sprint("masquerade=", masquerade), func(t *testing.T) {
@@ -282,7 +284,7 @@ func (r *region) overhears(from, to *clusterGuest) bool {
 func TestEncryptionBetweenHosts(t *testing.T) {
 	r := newRegion(t, Call{})
 	a, b := r.guest(0, "vpc-1", "10.0.0.10", "", "sg-1"), r.guest(1, "vpc-1", "10.0.0.11", "", "sg-1")
-	restart := func(m *member, secret string) {
+	restart := func(m *testHost, secret string) {
 		m.kill()
 		m.settings.Secret = []byte(secret)
 		m.start()

@@ -26,8 +26,8 @@ func (h *Host) Connections(ctx context.Context, networkID, iface string) ([]Conn
 	return slices.DeleteFunc(all, func(c Connection) bool { return !i.owns(c) }), err
 }
 
-// Track continues the connections that an applied interface had on another host: their packets pass as answers, whichever
-// side sends first. It leaves out those of addresses that the interface does not have.
+// Track continues the connections that an applied interface had on another host: their packets pass as established,
+// whichever side sends first. It skips connections of addresses that the interface does not have.
 func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connection) error {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {
@@ -47,7 +47,8 @@ func (h *Host) Track(ctx context.Context, networkID, iface string, all []Connect
 		}
 		inside = append(inside, c)
 		if c.Dst != c.ReplySrc {
-			// It came to a public address. The host must know it too, or it masquerades the guest's next packet.
+			// The connection came to a public address. The host's own namespace must track it too, or it masquerades
+			// the guest's next packet.
 			c.ReplySrc, c.ReplyDst = c.Dst, c.Src
 			outside = append(outside, c)
 		}

@@ -7,8 +7,8 @@
 //     other. There are no bridges: every packet of a guest is routed and passes the firewall rules of both ends.
 //   - The firewall rules of an interface are in force before its first packet can pass, and are removed only after its
 //     tap. Each change of the rules is one atomic transaction.
-//   - Errors fail closed. An interface, group or ACL that is invalid loses its former rights, and does not keep the rights
-//     of others from being taken away.
+//   - Errors fail closed. An invalid interface, group or ACL loses its former permissions, and does not prevent the
+//     permissions of others from being revoked.
 //   - A guest can only use the addresses of its interface: the source MAC, the source IP address and ARP messages are
 //     checked. Packets that fail the check are dropped and counted.
 //   - The state in the kernel stays when the process ends, whether by Close or by a crash, and guests keep their
@@ -18,7 +18,7 @@
 //
 // # How to connect an interface
 //
-//  1. Apply with the interface in Network.Interfaces makes the namespace, its services and the firewall rules of the
+//  1. Apply with the interface in Network.Interfaces creates the namespace, its services and the firewall rules of the
 //     interface.
 //  2. PrepareTap makes a tap named TapName(prefix, interface id) in the host's namespace. It is down, and the
 //     hypervisor can open it by name (libvirt: type='ethernet', managed='no'). If an earlier run of the guest left a
@@ -36,9 +36,9 @@
 //
 // # Several hosts
 //
-// ApplyCluster names the other hosts, and Network.Remote their interfaces. To move a running guest, connect its interface
-// on the target as Standby, pause the guest, pass the source's Connections to the target's Track, and apply the new place on
-// all hosts. Encryption and the answers to ARP for public addresses end with the process.
+// ApplyCluster names the other hosts, and Network.Remote their interfaces. To move a running guest, connect its
+// interface on the target as Standby, pause the guest, pass the source's Connections to the target's Track, and apply
+// the new location on all hosts. Encryption and the ARP replies for public addresses stop when the process ends.
 //
 // # What it needs
 //
@@ -52,5 +52,5 @@
 // This package knows nothing of storage, the core and hypervisors, and of AWS only what its own structs hold. The caller
 // converts its data to these structs, makes all policy decisions and assigns the addresses.
 //
-// DESIGN.md in this folder explains the design.
+// DESIGN.md in this directory explains the design.
 package netfw

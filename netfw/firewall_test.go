@@ -69,7 +69,7 @@ func TestGroupsReferToGroups(t *testing.T) {
 	other.mustNotReach("10.0.0.10:5432")
 	web.mustNotReach("10.0.0.12:80")
 
-	// Membership moves: the one comes, the other goes.
+	// One interface joins the group and another leaves it.
 	n.Interfaces[2].Groups = []string{"sg-self", "sg-web"}
 	n.Interfaces[1].Groups = []string{"sg-self"}
 	c.apply(n)
@@ -77,12 +77,12 @@ func TestGroupsReferToGroups(t *testing.T) {
 	web.mustNotReach("10.0.0.10:5432")
 	web.mustReach("10.0.0.12:80")
 
-	// What a group may send counts too: sg-db has no egress at all.
+	// Egress rules apply too: sg-db has none.
 	db.mustNotReach("10.0.0.12:80")
 	if s := db.status(); s.DeniedOut == 0 {
 		t.Errorf("counters: %+v", s)
 	}
-	// Members on other hosts are told by address.
+	// Group members on other hosts are listed by address.
 	n.Interfaces[1].Groups = []string{"sg-web"}
 	n.Groups[2].Remote = []netip.Addr{netip.MustParseAddr("10.0.0.11")}
 	c.apply(n)
@@ -92,7 +92,7 @@ func TestGroupsReferToGroups(t *testing.T) {
 	web.mustNotReach("10.0.0.12:80")
 }
 
-func TestProtocols(t *testing.T) {
+func TestRulesMatchTheirProtocol(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-a3", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1"), {ID: "sg-2"}}
@@ -143,18 +143,18 @@ func TestProtocols(t *testing.T) {
 
 var pingID atomic.Int32
 
-// pings sends one echo request and waits for the answer.
+// pings sends one echo request and waits for the reply.
 func (g *guest) pings(addr string) bool {
 	ok := false
 	testutil.Must(g.t, g.ns.Do(func() error {
-		// A datagram socket for ICMP needs leave; a raw one needs none here.
+		// An ICMP datagram socket needs extra permission; a raw socket needs none here.
 		c, err := net.Dial("ip4:icmp", addr)
 		if err != nil {
 			return nil
 		}
 		defer func() { _ = c.Close() }()
 		_ = c.SetDeadline(time.Now().Add(brief))
-		// Each with another id, so that none counts as an answer of an earlier flow.
+		// Each request has a new id, so that it does not count as part of an earlier flow.
 		m := []byte{8, 0, 0, 0, 0, 0, 0, 1}
 		binary.BigEndian.PutUint16(m[4:], uint16(pingID.Add(1)))
 		binary.BigEndian.PutUint16(m[2:], checksum(m))

@@ -34,10 +34,10 @@ func (n *network) natBindings() map[netip.Addr]natBinding {
 	return m
 }
 
-// endFlows deletes the tracked connections of addresses that now belong to another tap or are translated differently. had
-// lists the taps before the change. For a network of an earlier process, had is unknown, and that process may have been
-// killed before it deleted connections. So endFlows then deletes those that could not begin under the present rules.
-// An interface that moves to another host keeps its connections with the guests that stay.
+// endFlows deletes the tracked connections of addresses that now belong to another tap or are translated differently.
+// previous lists the taps before the change. For a network of an earlier process they are unknown, and that process may
+// have been killed before it deleted connections, so endFlows then deletes the connections that could not begin under
+// the present rules. An interface that moves to another host keeps its connections with the guests that stay.
 func (n *network) endFlows(want *Network, previous []nft.Tap, adopts, remoteChanged bool) error {
 	if !adopts && !remoteChanged && !n.staleFlows && len(previous) == len(n.taps) && (len(previous) == 0 || &previous[0] == &n.taps[0]) {
 		return nil // the same slice: the taps have not changed

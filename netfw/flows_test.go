@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// flow opens a connection that works.
+// flow opens a connection and checks that it works.
 func (g *guest) flow(addr string) net.Conn {
 	g.t.Helper()
 	conn, err := g.dial(addr)
@@ -24,15 +24,15 @@ func (g *guest) flow(addr string) net.Conn {
 	return conn
 }
 
-// Flows end when what they were made with is gone, be it that the process that takes it away lives, or that one was killed
-// before it came to ending them.
+// Flows end when the address translation that they began with is removed, even if the process that removed it was
+// killed before it could delete them.
 func TestFlowsEndWhenTheirTranslationChanges(t *testing.T) {
 	ext := outside(t)
 	listenIn(t, ext, 8000)
 	public, other := netip.MustParseAddr("203.0.113.5"), netip.MustParseAddr("203.0.113.6")
 	for _, test := range []struct {
 		name   string
-		before func(*netfw.Interface) // how the guest is when the flow begins
+		before func(*netfw.Interface) // configures the interface before the flow begins
 		to     string
 		after  func(*netfw.Interface)
 		ends   bool
@@ -83,8 +83,8 @@ func TestFlowsEndWhenTheirTranslationChanges(t *testing.T) {
 	}
 }
 
-// An address that goes from one interface to another takes no flow along, though it stays in the network.
-func TestFlowsDoNotGoWithTheAddress(t *testing.T) {
+// An address that moves to another interface of the same network does not keep its flows.
+func TestMovedAddressKeepsNoFlows(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-a6", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1"), {ID: "sg-2", Egress: []netfw.Rule{everywhere()}}}
@@ -98,27 +98,27 @@ func TestFlowsDoNotGoWithTheAddress(t *testing.T) {
 	})
 	seen := b.watch(udpTo(9000))
 	drip()
-	if settle(seen, 1) != 1 {
+	if waitForCount(seen, 1) != 1 {
 		t.Fatal("the packet does not arrive")
 	}
-	// The flow is established: the guest answered.
+	// The guest replies, so the flow is established.
 	b.send(udp(b.iface.MAC, routerMAC(), "10.0.0.50", a.ip(), 9000, 9000, "answer"))
 	drip()
-	if settle(seen, 2) != 2 {
+	if waitForCount(seen, 2) != 2 {
 		t.Fatal("the second packet does not arrive")
 	}
-	// In one change the address goes to a guest whose groups let nothing in.
+	// In one change, the address moves to a guest whose groups allow no ingress.
 	last := len(n.Interfaces) - 1
 	n.Interfaces[last-1].Addresses = n.Interfaces[last-1].Addresses[:1]
 	n.Interfaces[last].Addresses = append(n.Interfaces[last].Addresses, netfw.Address{IP: netip.MustParseAddr("10.0.0.50")})
 	c.apply(n)
 	drip()
-	if settle(got, 1) != 0 {
+	if waitForCount(got, 1) != 0 {
 		t.Error("a flow goes on to the address's next owner")
 	}
 }
 
-// A guest that starts anew finds no flow of its last run, whether the process that saw that one end lives or not.
+// A restarted guest has no flows of its previous run, whether or not the host process restarted in between.
 func TestFlowsEndWithTheGuest(t *testing.T) {
 	for name, between := range map[string]func(*cloud, *netfw.Network, *guest){
 		"started again": func(*cloud, *netfw.Network, *guest) {},
@@ -141,31 +141,31 @@ func TestFlowsEndWithTheGuest(t *testing.T) {
 			got := b.watch(udpTo(9000))
 			existing := udp(a.iface.MAC, routerMAC(), a.ip(), b.ip(), 9000, 9000, "answer")
 			a.send(existing)
-			if settle(got, 1) != 0 {
+			if waitForCount(got, 1) != 0 {
 				t.Fatal("the group is open")
 			}
 			seen := a.watch(udpTo(9000))
 			b.send(udp(b.iface.MAC, routerMAC(), b.ip(), a.ip(), 9000, 9000, "question"))
-			if settle(seen, 1) != 1 {
+			if waitForCount(seen, 1) != 1 {
 				t.Fatal("the question does not arrive")
 			}
 			a.send(existing)
-			if settle(got, 1) != 1 {
-				t.Fatal("the answer does not arrive")
+			if waitForCount(got, 1) != 1 {
+				t.Fatal("the reply does not arrive")
 			}
 			b.stop()
 			between(c, n, b)
 			b.start()
 			b.static()
 			a.send(existing)
-			if settle(got, 2) != 1 {
+			if waitForCount(got, 2) != 1 {
 				t.Error("a flow outlives the guest that began it")
 			}
 		})
 	}
 }
 
-// A rule that the caller changes in the list that it gave is a change like any other.
+// Apply detects a rule that the caller changed in place, in a slice that it had passed before.
 func TestApplyCopiesTheCallersSlices(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-a7", "10.0.0.0/16")
@@ -182,8 +182,9 @@ func TestApplyCopiesTheCallersSlices(t *testing.T) {
 	a.mustNotReach("10.0.0.11:80")
 }
 
-// A public address that another network had for a moment is led back, though its first one never heard of that.
-func TestPublicAddressComesBack(t *testing.T) {
+// A public address that another network held briefly is routed back to its first network, even though that network
+// never saw the change.
+func TestPublicAddressIsRoutedBackToItsFirstNetwork(t *testing.T) {
 	ext := outside(t)
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-a8", "10.0.0.0/16")

@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// Limits of what guests may use of this process: connections to the resolver and to the metadata service, and the sockets
-// with which the resolver forwards their questions. The process may have other clients, so the total for all guests is
-// limited. A guest cannot use more than it leaves free for the others.
+// Limits on the resources of this process that guests may use: connections to the resolver and to the metadata service,
+// and the sockets with which the resolver forwards their queries. The process may have other clients, so the total for
+// all guests is limited. A guest cannot use more than it leaves free for the other guests.
 const (
 	defaultSockets = 4096
 	guestSockets   = 256 // per guest
@@ -21,13 +21,14 @@ const (
 // guestKey identifies a network interface, whichever of its addresses it sends from.
 type guestKey struct{ network, iface string }
 
-// guestAt returns the key of a packet's sender. The firewall lets a guest ask the services only from its own addresses.
+// guestAt returns the key of the guest that sent a packet. The firewall lets a guest reach the services only from its
+// own addresses.
 func (n *network) guestAt(from net.Addr) guestKey {
 	id, _ := n.interfaceByAddress(guestAddr(from))
 	return guestKey{n.id, id}
 }
 
-// guestUse is what one guest uses at present.
+// guestUse holds the current resource usage of one guest.
 type guestUse struct {
 	sockets int
 	packets float64 // how many packets it may send at once

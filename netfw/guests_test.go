@@ -16,14 +16,14 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/imds"
 )
 
-// A guest that opens connections to the resolver and the metadata service without end takes half of the sockets that the process has for guests.
-// Another one is answered all the same.
+// A guest that keeps opening connections to the resolver and the metadata service gets half of the sockets that the
+// process has for guests. Another guest is still served.
 func TestOneGuestCannotTakeAllSockets(t *testing.T) {
 	const sockets = 20
 	c := newCloud(t, netfw.Config{Sockets: sockets, Metadata: func(context.Context, string, string) (*imds.Instance, error) { return &imds.Instance{ID: "i-1"}, nil }})
 	n := c.network("vpc-f8", "10.0.0.0/16")
 	a, b := c.guest(n, "10.0.0.10").static(), c.guest(n, "10.0.0.11").static()
-	second := netfw.Address{IP: netip.MustParseAddr("10.0.0.12")} // which gets it no second share
+	second := netfw.Address{IP: netip.MustParseAddr("10.0.0.12")} // a second address does not raise the guest's limit
 	n.Interfaces[0].Addresses = append(n.Interfaces[0].Addresses, second)
 	c.apply(n)
 	var open []net.Conn
@@ -57,12 +57,12 @@ func TestOneGuestCannotTakeAllSockets(t *testing.T) {
 	defer func() { _ = conn.Close() }()
 	q := new(dns.Msg).SetQuestion("ip-10-0-0-10.ec2.internal.", dns.TypeA)
 	if m, _, err := (&dns.Client{Net: "tcp", Timeout: 10 * time.Second}).ExchangeWithConn(q, &dns.Conn{Conn: conn}); err != nil || len(m.Answer) != 1 {
-		t.Errorf("the resolver answers another guest %v, %v", m, err)
+		t.Errorf("the query of another guest returned %v, error %v; want it resolved", m, err)
 	}
 }
 
-// A guest may send its resolver 1,024 packets a second, as on EC2; what is more is dropped, and another guest does not notice.
-// https://docs.aws.amazon.com/vpc/latest/userguide/AmazonDNS-concepts.html#vpc-dns-limits
+// A guest may send its resolver 1,024 packets per second, as on EC2. The excess is dropped, and other guests are not
+// affected. https://docs.aws.amazon.com/vpc/latest/userguide/AmazonDNS-concepts.html#vpc-dns-limits
 func TestDNSQueriesAreRateLimited(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-f9", "10.0.0.0/16")
@@ -96,14 +96,14 @@ func TestDNSQueriesAreRateLimited(t *testing.T) {
 	}
 	took := time.Since(begin)
 	if m, _, err := (&dns.Client{Timeout: 10 * time.Second}).ExchangeWithConn(q, ask(b)); err != nil || len(m.Answer) != 1 {
-		t.Errorf("the resolver answers another guest %v, %v", m, err)
+		t.Errorf("the query of another guest returned %v, error %v; want it resolved", m, err)
 	}
 	if got, most := <-responses, int(1024*(took.Seconds()+1.5)); got == 0 || got > most {
-		t.Errorf("%d of 6000 questions in %v were answered, want some and at most %d", got, took, most)
+		t.Errorf("%d of 6000 queries in %v got a response, want some and at most %d", got, took, most)
 	}
 }
 
-// A guest without the source check could otherwise use up the share of another.
+// A guest without the source check could otherwise use up the quota of another guest.
 func TestServicesIgnoreBorrowedAddresses(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-fa", "10.0.0.0/16")
@@ -115,10 +115,10 @@ func TestServicesIgnoreBorrowedAddresses(t *testing.T) {
 	testutil.Must(t, err)
 	victim.send(udp(victim.iface.MAC, routerMAC(), victim.ip(), "10.0.0.2", 7, 53, string(q)))
 	if next(30*time.Second) == "" {
-		t.Fatal("no answer")
+		t.Fatal("the resolver did not respond")
 	}
 	a.send(udp(a.iface.MAC, routerMAC(), victim.ip(), "10.0.0.2", 7, 53, string(q)))
 	if next(brief/4) != "" {
-		t.Error("the question of another guest is answered")
+		t.Error("the resolver responded to a query with the address of another guest")
 	}
 }

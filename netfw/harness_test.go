@@ -60,7 +60,7 @@ func (c *cloud) open() {
 	c.host = h
 }
 
-// nothingLeft looks for what a host leaves: namespaces, taps, uplinks.
+// nothingLeft checks that the host has left no namespaces, taps or uplinks.
 func (c *cloud) nothingLeft() {
 	c.t.Helper()
 	names, err := link.Namespaces("au-")
@@ -96,7 +96,7 @@ func (c *cloud) apply(n *netfw.Network) {
 	}
 }
 
-// A guest is a machine: a namespace whose eth0 is connected with the tap as a virtual machine's card would be.
+// A guest simulates a VM: a namespace whose eth0 is connected to the tap as the network card of a VM would be.
 type guest struct {
 	t     testing.TB
 	c     *cloud
@@ -111,7 +111,7 @@ type guest struct {
 
 var guestNumber atomic.Int64
 
-// guest adds a machine to a network: applied, prepared, plugged, running.
+// guest adds a running guest to a network: it applies the interface, and prepares and plugs the tap.
 func (c *cloud) guest(n *netfw.Network, ip string, groups ...string) *guest {
 	c.t.Helper()
 	num := guestNumber.Add(1)
@@ -124,7 +124,7 @@ func (c *cloud) guest(n *netfw.Network, ip string, groups ...string) *guest {
 	return g
 }
 
-// start boots the machine.
+// start boots the guest.
 func (g *guest) start() {
 	g.t.Helper()
 	ctx := g.t.Context()
@@ -166,10 +166,10 @@ func (g *guest) pump(from, to *os.File) {
 	}
 }
 
-// vnetHeader is what comes before each frame.
+// vnetHeader is the size of the virtio header before each frame.
 const vnetHeader = 10
 
-// send puts a frame on the wire as it is, from inside of the guest.
+// send transmits a raw frame from the guest.
 func (g *guest) send(frame []byte) {
 	g.t.Helper()
 	if _, err := g.tap.Write(append(make([]byte, vnetHeader), frame...)); err != nil {
@@ -216,7 +216,7 @@ func openTap(t testing.TB, name string) *os.File {
 	return os.NewFile(uintptr(fd), name)
 }
 
-// listen answers on a TCP port of the guest with what it gets.
+// listen starts an echo server on a TCP port of the guest.
 func (g *guest) listen(port int) {
 	g.t.Helper()
 	testutil.Must(g.t, g.ns.Do(func() error {
@@ -265,7 +265,7 @@ func (g *guest) dial(addr string) (net.Conn, error) {
 	return c, err
 }
 
-// reaches tells whether the guest gets an answer on a TCP port, and as whom the other side saw it.
+// reaches reports whether the guest gets a response on a TCP port, and which source address the listener saw.
 func (g *guest) reaches(addr string) (string, bool) {
 	c, err := g.dial(addr)
 	if err != nil {
@@ -305,7 +305,7 @@ func (g *guest) mustNotReach(addr string) {
 	}
 }
 
-// status is what the host sees of the guest's interface.
+// status returns the host's status of the guest's interface.
 func (g *guest) status() netfw.Status {
 	g.t.Helper()
 	all, err := g.c.host.Interfaces(g.t.Context(), g.netID)
@@ -319,7 +319,7 @@ func (g *guest) status() netfw.Status {
 	return netfw.Status{}
 }
 
-// Groups and rules in short.
+// Shorthands for groups and rules.
 
 func cidr(proto, from, to int, block string) netfw.Rule {
 	return netfw.Rule{Protocol: proto, From: from, To: to, CIDR: netip.MustParsePrefix(block)}

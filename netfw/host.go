@@ -32,7 +32,7 @@ var (
 // Config holds the settings of a Host.
 type Config struct {
 	// Prefix is the beginning of all names that the host uses: two or three lower case letters or digits, with a letter
-	// first. Two servers on one machine need different prefixes. Empty means au.
+	// first. Two nodes that share a kernel need different prefixes. Empty means au.
 	Prefix string
 	// Metadata returns the metadata of instances. Nil turns the metadata service off.
 	Metadata imds.Source
@@ -53,10 +53,11 @@ type Config struct {
 	Services []Service
 	// Isolated disconnects networks from the host and so from each other: they get no uplink.
 	Isolated bool
-	// TunnelSecret turns on the encryption of packets between hosts. All hosts need the same; nil means none.
+	// TunnelSecret turns on the encryption of packets between hosts. All hosts need the same secret; nil means no
+	// encryption.
 	TunnelSecret []byte
-	// Sockets is the maximum number of connections of all guests, including the sockets that are used to answer them. Zero
-	// means 4096.
+	// Sockets is the maximum number of connections of all guests, including the sockets that are used to serve their
+	// requests. Zero means 4096.
 	Sockets int
 	// Log receives errors that no method can return. Nil discards them.
 	Log *slog.Logger
@@ -97,7 +98,7 @@ type Counters struct {
 	Spoofed, SpoofedARP uint64
 }
 
-// Leftover is something that a Host has made and that belongs to no applied network.
+// Leftover is an object that a Host has created and that belongs to no applied network.
 type Leftover struct {
 	// Kind is namespace, tap, uplink, overlay, tunnel or table.
 	Kind string

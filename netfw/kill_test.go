@@ -26,11 +26,11 @@ import (
 )
 
 var (
-	kills    = flag.Int("kills", 8, "how often TestKilledAtAnyMoment kills the process")
-	killSeed = flag.Uint64("kill-seed", 0, "what TestKilledAtAnyMoment draws from; 0 is the default of the tier")
+	kills    = flag.Int("kills", 8, "how often TestStateConvergesAfterKills kills the process")
+	killSeed = flag.Uint64("kill-seed", 0, "seed of TestStateConvergesAfterKills; 0 is the default of the tier")
 )
 
-// start starts this program in a role, with what it reads first.
+// startRole starts this test program in a role and sends it the initial world.
 func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.Cmd, in io.WriteCloser, out *bufio.Reader, stderr *bytes.Buffer) {
 	t.Helper()
 	exe, err := os.Executable()
@@ -49,7 +49,7 @@ func startRole(t *testing.T, role string, w world, unshare uintptr) (cmd *exec.C
 	return cmd, in, bufio.NewReader(pipe), stderr
 }
 
-// reference is what a world looks like that was made at once, on a host that had nothing.
+// reference returns the snapshot of a world that was applied in one step to an empty host.
 func reference(t *testing.T, w world) string {
 	t.Helper()
 	cmd, in, out, stderr := startRole(t, roleReference, w, syscall.CLONE_NEWNET|syscall.CLONE_NEWNS)
@@ -86,10 +86,10 @@ func differ(have, want string) string {
 	return out.String()
 }
 
-// A process that changes everything at random is killed at random moments, while it changes and while it adopts what the one
-// before left. The next one finds its way: the kernel has exactly what it would have if the world had been made at once. All
-// the while packets of flows that every world allows pass, and none is missing.
-func TestKilledAtAnyMoment(t *testing.T) {
+// A process that makes random changes is killed at random moments, both during changes and while it adopts the state of
+// its predecessor. The next process must converge: the kernel has exactly the state that applying the world in one step
+// would give. Meanwhile no packet is lost on the flows that every world allows.
+func TestStateConvergesAfterKills(t *testing.T) {
 	seed := testutil.Seed(t, *killSeed)
 	r := rand.New(rand.NewPCG(seed, 0))
 	ext := outside(t)
@@ -162,7 +162,7 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		}
 		before := leases.Load()
 		a.send(ask4)
-		if settle(&leases, before+1) <= before {
+		if waitForCount(&leases, before+1) <= before {
 			t.Errorf("round %d: no lease", round)
 		}
 		if _, ok := ask(conn); !ok {
@@ -176,10 +176,10 @@ func TestKilledAtAnyMoment(t *testing.T) {
 		}
 	}
 	t.Logf("%d kills, %d times adopted to the end", *kills, adopted)
-	if sent := stopInside(); settle(inside, sent) != sent {
+	if sent := stopInside(); waitForCount(inside, sent) != sent {
 		t.Errorf("%d of %d packets between guests arrived", inside.Load(), sent)
 	}
-	if sent := stopOutside(); settle(fromOutside, sent) != sent {
+	if sent := stopOutside(); waitForCount(fromOutside, sent) != sent {
 		t.Errorf("%d of %d packets from the outside arrived", fromOutside.Load(), sent)
 	}
 	c.open()
@@ -188,13 +188,14 @@ func TestKilledAtAnyMoment(t *testing.T) {
 	}
 }
 
-// drip sends packets of one flow, some hundred a second, until stopped, and tells how many.
+// drip sends a few hundred packets per second on one flow. The returned function stops it and returns the number of
+// packets sent.
 func (g *guest) drip(to string, port uint16) (stop func() int64) {
 	frame := udp(g.iface.MAC, link.RouterMAC[:], g.ip(), to, 1, port, "drip")
 	return every(3*time.Millisecond, func() bool { g.send(frame); return true })
 }
 
-// dripFrom does the same from a namespace.
+// dripFrom is like drip, but sends from a namespace.
 func dripFrom(t *testing.T, ns *link.Namespace, to string) (stop func() int64) {
 	t.Helper()
 	var conn net.Conn

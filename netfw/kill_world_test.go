@@ -20,13 +20,14 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// A world is all that a host should have: networks, and which of the interfaces are plugged (the others wait, prepared).
+// A world is the desired state of a host: its networks, and which interfaces are plugged. The other interfaces are only
+// prepared.
 type world struct {
 	Networks []netfw.Network
 	Plugged  map[string]bool
 }
 
-// What every world has, so that its flows can be watched while everything else comes and goes.
+// Resources that every world has, so that their flows can be watched while everything else changes.
 const (
 	keptVPC    = "vpc-000000000000000aa"
 	keptGroup  = "sg-000000000000000aa"
@@ -38,7 +39,8 @@ const (
 
 func group(k int) string { return fmt.Sprintf("sg-%017x", 1+k) }
 
-// randomWorld is a world of up to three networks. Addresses, public ones too, are taken by one interface now and another then.
+// randomWorld returns a world of up to three networks. Private and public addresses move between interfaces from one
+// world to the next.
 func randomWorld(r *rand.Rand) world {
 	w := world{Plugged: map[string]bool{keptA: true, keptB: true}}
 	public := r.Perm(12)
@@ -121,11 +123,11 @@ func randomRule(r *rand.Rand) netfw.Rule {
 	return cidr(proto, from, from+r.IntN(50), []string{"0.0.0.0/0", "10.0.0.0/28", "192.0.2.0/24", "::/0"}[r.IntN(4)])
 }
 
-// killConfig is how all processes of the test open the host.
+// killConfig returns the configuration with which all processes of the test open the host.
 func killConfig() netfw.Config { return netfw.Config{Masquerade: true} }
 
-// bring makes the host what the world says, as an agent does after its start or while it runs.
-func bring(ctx context.Context, h *netfw.Host, w world) error {
+// applyWorld applies a world to the host, as an agent does after its start or while it runs.
+func applyWorld(ctx context.Context, h *netfw.Host, w world) error {
 	for _, n := range w.Networks {
 		if err := h.Apply(ctx, n); err != nil {
 			return err
@@ -161,17 +163,17 @@ func plugAll(ctx context.Context, h *netfw.Host, w world) error {
 	return nil
 }
 
-// The roles that this test program plays when it is started by itself.
+// The roles in which this test program runs as its own child process.
 const (
 	roleVar       = "NETFW_TEST_ROLE"
-	roleServer    = "server"    // adopts what is there, and changes it at random when told to, until it is killed
+	roleServer    = "server"    // adopts the existing state, and changes it at random on request until it is killed
 	rolePlain     = "plain"     // opens the host and puts a guest on it, with the privileges that it was given
-	roleReference = "reference" // makes a world on a host of its own, and tells what that looks like
+	roleReference = "reference" // applies a world to an empty host and prints its snapshot
 )
 
 func playRole(role string) error {
 	ctx := context.Background()
-	if role == roleMember {
+	if role == roleHost {
 		return playMember()
 	}
 	if role == rolePlain {
@@ -223,15 +225,15 @@ func playRole(role string) error {
 				}
 			}
 		}
-		if err := bring(ctx, h, next); err != nil {
+		if err := applyWorld(ctx, h, next); err != nil {
 			return err
 		}
 		w = next
 	}
 }
 
-// snapshot is all that the kernel has of the host's networks, in words that do not depend on how it came to be: without numbers
-// of links, handles, counters and whatever the kernel chose by chance.
+// snapshot returns the kernel's state of the host's networks in a form that does not depend on its history: without
+// link indexes, handles, counters and values that the kernel chose at random.
 func snapshot() (string, error) {
 	var all strings.Builder
 	names, err := link.Namespaces("au-")
@@ -282,7 +284,8 @@ var (
 	byChance = regexp.MustCompile(`^\d+: |@if\d+|link-netns(id)? \S+|([0-9a-f]{2}:){5}[0-9a-f]{2}|100\.64\.0\.\d+`)
 )
 
-// neutral is a word for what differs without meaning anything. Addresses of cards count if they are the guests' or the router's.
+// neutral returns a placeholder for a value that varies without significance. The MAC addresses of guests and of the
+// router are kept.
 func neutral(s string) string {
 	switch {
 	case strings.HasPrefix(s, "02:00:00:"), s == net.HardwareAddr(link.RouterMAC[:]).String():
@@ -295,7 +298,7 @@ func neutral(s string) string {
 	return ""
 }
 
-// normalRules are the rules, sets and elements that nft lists, one a line.
+// normalRules returns the rules, sets and elements that nft lists, one per line.
 func normalRules(out []byte) (string, error) {
 	var list struct {
 		Nftables []map[string]any `json:"nftables"`

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// TestMain runs the tests in a network namespace of their own, with a folder of named namespaces of their own: they can do to
-// "the host" what they like, meet no other run on the machine, and nothing of theirs outlives the process.
+// TestMain runs the tests in their own network namespace, with their own directory of named namespaces. So they can
+// change "the host" freely, do not interfere with other runs, and leave nothing behind when the process ends.
 func TestMain(m *testing.M) {
 	if role := os.Getenv(roleVar); role != "" {
 		if err := playRole(role); err != nil {
@@ -49,14 +49,14 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// inOwnNamespace tells whether the parent has another network.
+// inOwnNamespace reports whether the parent process is in another network namespace.
 func inOwnNamespace() bool {
 	owned, err := os.Readlink("/proc/self/ns/net")
 	parents, perr := os.Readlink(fmt.Sprintf("/proc/%d/ns/net", os.Getppid()))
 	return err == nil && perr == nil && owned != parents
 }
 
-// The host of the tests, and an outside that it is connected to.
+// Addresses of the test host and of the external network that it is connected to.
 const (
 	hostAddr    = "198.51.100.1"
 	outsideAddr = "198.51.100.2"

@@ -22,13 +22,13 @@ import (
 
 var requests = flag.Int("metadata-requests", 60, "how often each guest of TestMetadataWhileEverythingChanges asks")
 
-// patient asks the metadata service from inside of a namespace, once, and waits as long as it takes.
+// patient sends one request to the metadata service from a namespace, and waits as long as the response takes.
 func patient(ns *link.Namespace, method, path string, headers ...string) (int, string, error) {
 	return askWithin(time.Minute, time.Minute, ns, method, path, headers...)
 }
 
-// Guests ask for metadata while groups, rules, addresses and interfaces of their network change without a pause. Every request
-// is answered, with what belongs to its guest, and the kernel drops no connection.
+// Guests request metadata while the groups, rules, addresses and interfaces of their network change continuously. Every
+// request gets the metadata of its own guest, and the kernel drops no connection.
 func TestMetadataWhileEverythingChanges(t *testing.T) {
 	const guests = 8
 	c := newCloud(t, netfw.Config{Metadata: func(_ context.Context, _, iface string) (*imds.Instance, error) {
@@ -57,7 +57,7 @@ func TestMetadataWhileEverythingChanges(t *testing.T) {
 			i.Groups = []string{"sg-2"}
 			i.Addresses = append([]netfw.Address(nil), i.Addresses...)
 			i.Addresses[0].Public = netip.AddrFrom4([4]byte{203, 0, 113, byte(1 + k%200)})
-			if k%3 > 0 { // one comes and goes
+			if k%3 > 0 { // an interface is added and removed
 				want.Interfaces = append(want.Interfaces, netfw.Interface{ID: "eni-f7f7f7", MAC: net.HardwareAddr{2, 7, 7, 7, 7, 7}, Subnet: "subnet-1",
 					Addresses: []netfw.Address{{IP: netip.MustParseAddr("10.0.0.99")}}, Groups: []string{"sg-2"}})
 			}
@@ -75,7 +75,7 @@ func TestMetadataWhileEverythingChanges(t *testing.T) {
 	var mu sync.Mutex
 	var slowest time.Duration
 	for _, g := range all {
-		for range 4 { // at once
+		for range 4 { // concurrent requests
 			asks.Go(func() {
 				for range *requests / 4 {
 					begin := time.Now()
@@ -107,7 +107,7 @@ func TestMetadataWhileEverythingChanges(t *testing.T) {
 	}
 	for _, g := range all {
 		if s := g.status(); s.Spoofed != 0 || s.SpoofedARP != 0 {
-			t.Errorf("%s: %+v", g.ip(), s)
+			t.Errorf("status of %s is %+v, want no spoofed packets", g.ip(), s)
 		}
 	}
 }

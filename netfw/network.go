@@ -111,7 +111,7 @@ func (n *network) apply(want *Network) error {
 	if !same {
 		n.taps = nil
 	}
-	// If the interfaces have not changed, neither has what depends only on them.
+	// If the interfaces have not changed, their links need no update.
 	linksCurrent := same && n.linksApplied && n.mtu == want.mtu()
 	var egress error
 	if !linksCurrent && n.uplink == (netip.Addr{}) && needsUplinkAddress(desired) && !n.host.cfg.Isolated {
@@ -188,7 +188,7 @@ func (n *network) validInterfaces(want *Network) (map[string]Interface, []error)
 	return desired, errs
 }
 
-// open opens the namespace. It makes one if there is none.
+// open opens the namespace, and creates it if it does not exist.
 func (n *network) open() error {
 	if n.ns != nil {
 		return nil

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// outside makes a machine beyond the host: it reaches 203.0.113.0/24 by the host, which has its default route there.
+// outside creates an external client. It reaches 203.0.113.0/24 through the host, and is the host's default gateway.
 func outside(t *testing.T) *link.Namespace {
 	t.Helper()
 	name := fmt.Sprintf("outside-%d", os.Getpid())
@@ -85,7 +85,7 @@ func reachesFrom(ns *link.Namespace, addr string) (string, bool) {
 	return ask(c)
 }
 
-// set gives the guest's address other properties, and applies.
+// set changes the guest's interface and applies the network.
 func (g *guest) set(n *netfw.Network, change func(*netfw.Interface)) {
 	g.t.Helper()
 	for k := range n.Interfaces {
@@ -98,7 +98,7 @@ func (g *guest) set(n *netfw.Network, change func(*netfw.Interface)) {
 	g.c.apply(n)
 }
 
-func TestPublicAddresses(t *testing.T) {
+func TestPublicAddressesAreTranslated(t *testing.T) {
 	ext := outside(t)
 	listenIn(t, ext, 8000)
 	c := newCloud(t, netfw.Config{})
@@ -125,7 +125,7 @@ func TestPublicAddresses(t *testing.T) {
 	if as, ok := reachesFrom(nil, "203.0.113.5:80"); !ok || as != hostAddr {
 		t.Errorf("from the host: %v, seen as %s", ok, as)
 	}
-	// Within the network too, packets to a public address go by the uplink, and come from one.
+	// Even within the network, packets to a public address pass through the uplink and arrive from a public address.
 	b.mustNotReach("203.0.113.5:80")
 	b.set(n, func(i *netfw.Interface) { i.Addresses[0].Public = netip.MustParseAddr("203.0.113.6") })
 	if as := b.mustReach("203.0.113.5:80"); as != "203.0.113.6" {
@@ -137,7 +137,7 @@ func TestPublicAddresses(t *testing.T) {
 		t.Errorf("a guest of another network is seen as %s", as)
 	}
 
-	// The address moves to another guest of another network; flows of the old one end.
+	// The address moves to a guest of another network, and the flows of the former guest end.
 	conn, err := a.dial(outsideAddr + ":8000")
 	testutil.Must(t, err)
 	defer func() { _ = conn.Close() }()
@@ -149,7 +149,7 @@ func TestPublicAddresses(t *testing.T) {
 		t.Error("a flow outlives the address it was made with")
 	}
 	if _, ok := reachesFrom(ext, "203.0.113.5:80"); ok {
-		t.Error("an address that is nobody's answers")
+		t.Error("an unassigned address responds")
 	}
 	d.set(other, func(i *netfw.Interface) { i.Addresses[0].Public = eip })
 	if as := d.mustReach(outsideAddr + ":8000"); as != "203.0.113.5" {
@@ -157,7 +157,7 @@ func TestPublicAddresses(t *testing.T) {
 	}
 	a.mustNotReach(outsideAddr + ":8000")
 	if _, ok := reachesFrom(ext, "203.0.113.7:80"); ok {
-		t.Error("the address that was given up answers")
+		t.Error("the address that was released still responds")
 	}
 }
 
@@ -172,7 +172,7 @@ func TestEgressWithoutPublicAddress(t *testing.T) {
 	d := c.guest(n, "10.0.0.12", "sg-1").static()
 	a.set(n, func(i *netfw.Interface) { i.Addresses[0].NAT = netip.MustParseAddr("203.0.113.9") })
 	b.set(n, func(i *netfw.Interface) { i.Addresses[0].Egress = true })
-	// Public addresses are hidden behind the host's own.
+	// Public addresses are masqueraded with the host's address.
 	if as := a.mustReach(outsideAddr + ":8000"); as != hostAddr {
 		t.Errorf("the outside sees the guest behind the NAT gateway as %s", as)
 	}
@@ -184,7 +184,7 @@ func TestEgressWithoutPublicAddress(t *testing.T) {
 	if _, ok := reachesFrom(nil, "100.64.0.1:80"); ok {
 		t.Error("default egress lets packets in")
 	}
-	// Nobody's addresses of the network do not leave it.
+	// Packets to unassigned addresses of the network do not leave the network.
 	a.mustNotReach("10.0.200.1:80")
 }
 

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/nft"
 )
 
-// overlay is the applied part of a network that leads to other hosts.
+// overlay holds the applied state of a network's connection to other hosts.
 type overlay struct {
 	remote []Remote
 	peers  []nft.Peer    // remote, converted for the firewall
@@ -80,8 +80,9 @@ func (n *network) routeRemote() (err error) {
 	return o.device.Route(hosts)
 }
 
-// guestMTU returns the MTU that guests are told: what reaches every other guest. Taps keep the network's own, for guests
-// that were told before there were other hosts. Those learn the MTU of a path by ICMP.
+// guestMTU returns the MTU that is advertised to guests: the largest that reaches every other guest. Taps keep the
+// network's own MTU, for guests that got their lease before there were other hosts. Those guests learn the path MTU by
+// ICMP.
 func (h *Host) guestMTU(n *Network) int {
 	if u := h.underlay.Load(); u != nil {
 		return min(n.mtu(), u.MTU)

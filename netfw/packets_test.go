@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw"
 )
 
-// Frames, layer by layer.
+// Functions that build frames, layer by layer.
 
 func ether(dst, src net.HardwareAddr, kind uint16, payload []byte) []byte {
 	b := append(append([]byte{}, dst...), src...)
@@ -44,7 +44,7 @@ func ip6(src, dst string, next byte, payload []byte) []byte {
 	return append(b, payload...)
 }
 
-// sum6 is the checksum of what an IPv6 packet carries, with the addresses before it.
+// sum6 returns the checksum of an IPv6 payload, including the pseudo-header.
 func sum6(packet []byte) uint16 {
 	all := append(append([]byte{}, packet[8:40]...), 0, 0, packet[4], packet[5], 0, 0, 0, packet[6])
 	all = append(all, packet[40:]...)
@@ -69,7 +69,7 @@ func segment(sport, dport uint16, payload string) []byte {
 	return append(binary.BigEndian.AppendUint16(b, uint16(8+len(payload))), append([]byte{0, 0}, payload...)...)
 }
 
-// syn is the first packet of a TCP connection. What is behind its header does not matter to firewalls.
+// syn returns the first packet of a TCP connection. The firewall ignores its payload.
 func syn(src, dst string, sport, dport uint16, payload string) []byte {
 	b := make([]byte, 20)
 	binary.BigEndian.PutUint16(b, sport)
@@ -88,8 +88,9 @@ func icmp4(src, dst string, kind, code byte, id uint16, payload string) []byte {
 	return ip4(src, dst, 1, 0, b)
 }
 
-// A lane is two guests of a subnet, and a third that should never see what they send each other. Of each packet it tells whether
-// it arrives: behind each goes one that every rule allows, and what has not arrived before that one does not arrive.
+// A lane is two guests of a subnet, and a third that should never see their traffic. To decide whether a packet
+// arrives, the lane follows it with a marker packet that every rule allows. A packet that has not arrived before its
+// marker was dropped.
 type lane struct {
 	t       *testing.T
 	c       *cloud
@@ -127,14 +128,14 @@ func newLane(t *testing.T) *lane {
 	return l
 }
 
-// allow sets what the first guest may send and the second may get.
+// allow sets the egress rules of the first guest and the ingress rules of the second.
 func (l *lane) allow(out, in []netfw.Rule) {
 	l.t.Helper()
 	l.n.Groups[0].Egress, l.n.Groups[1].Ingress = out, in
 	l.c.apply(l.n)
 }
 
-// got tells whether a guest has got a frame with a text in it.
+// got reports whether a guest has received a frame that contains the text.
 func (l *lane) got(g *guest, text string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -146,8 +147,8 @@ func (l *lane) got(g *guest, text string) bool {
 	return false
 }
 
-// settle waits until what the guest sent before has got as far as it will.
-func (l *lane) settle(from *guest) {
+// flush waits until all frames that the guest has sent were delivered or dropped.
+func (l *lane) flush(from *guest) {
 	l.t.Helper()
 	l.num++
 	last := fmt.Sprintf("last-%06d", l.num)
@@ -164,20 +165,20 @@ func (l *lane) settle(from *guest) {
 	}
 }
 
-// arrives sends a frame of the first guest's with a mark in it, which make makes, and tells whether the second gets it.
+// arrives sends a marked frame, built by make, from the first guest, and reports whether the second guest receives it.
 func (l *lane) arrives(make func(mark string, num uint16) []byte) bool {
 	l.t.Helper()
 	l.num++
 	mark := fmt.Sprintf("%s-%06d", laneMark, l.num)
 	l.a.send(make(mark, uint16(1024+l.num)))
-	l.settle(l.a)
+	l.flush(l.a)
 	if l.got(l.d, mark) {
 		l.t.Error("a third guest sees what is not for it")
 	}
 	return l.got(l.b, mark)
 }
 
-// from4 and from6 are frames of the first guest's to the router.
+// from4 and from6 wrap a packet in a frame from the first guest to the router.
 func (l *lane) from4(packet []byte) []byte { return ether(routerMAC(), l.a.iface.MAC, 0x0800, packet) }
 
 func (l *lane) from6(packet []byte) []byte { return ether(routerMAC(), l.a.iface.MAC, 0x86dd, packet) }
@@ -187,7 +188,7 @@ const (
 	addr6A, addr6B = "fd00::a", "fd00::b"
 )
 
-func TestRulesAndPackets(t *testing.T) {
+func TestRulesDecideWhichPacketsPass(t *testing.T) {
 	l := newLane(t)
 	type frame = func(string, uint16) []byte
 	udpTo := func(port uint16) frame {
@@ -264,8 +265,8 @@ func TestRulesAndPackets(t *testing.T) {
 	}
 }
 
-// What a guest may not do however open the groups are.
-func TestForgedFrames(t *testing.T) {
+// Forged frames are dropped even if the security groups allow everything.
+func TestForgedFramesAreDropped(t *testing.T) {
 	l := newLane(t)
 	l.allow([]netfw.Rule{everywhere(), cidr(netfw.Any, 0, 0, "::/0")}, []netfw.Rule{everywhere(), cidr(netfw.Any, 0, 0, "::/0")})
 	l.n.Groups[2] = openGroup("sg-d")
@@ -280,7 +281,7 @@ func TestForgedFrames(t *testing.T) {
 	for _, test := range []struct {
 		name    string
 		frame   func(m string, k uint16) []byte
-		spoofed uint64 // how many packets are counted as the forger's
+		spoofed uint64 // number of packets that are counted as spoofed
 		arp     uint64
 	}{
 		{"another's address", func(m string, k uint16) []byte { return l.from4(ip4("10.0.0.12", addrB, 17, 0, segment(k, 9, m))) }, 1, 0},
@@ -313,10 +314,10 @@ func TestForgedFrames(t *testing.T) {
 		{"a router's advertisement", func(m string, k uint16) []byte {
 			return ether(net.HardwareAddr{0x33, 0x33, 0, 0, 0, 1}, l.a.iface.MAC, 0x86dd, icmp6("fe80::a", "ff02::1", 134, 0, []byte("\x40\x00\x07\x08\x00\x00\x00\x00\x00\x00\x00\x00"+m)))
 		}, 0, 0},
-		{"an answer of a DHCP server to all", func(m string, k uint16) []byte {
+		{"a reply of a DHCP server to all", func(m string, k uint16) []byte {
 			return ether(broadcast, l.a.iface.MAC, 0x0800, ip4(addrA, "255.255.255.255", 17, 0, segment(67, 68, m)))
 		}, 0, 0},
-		{"an answer of the DHCP server", func(m string, k uint16) []byte { return l.from4(ip4("10.0.0.1", addrB, 17, 0, segment(67, 68, m))) }, 1, 0},
+		{"a reply of the DHCP server", func(m string, k uint16) []byte { return l.from4(ip4("10.0.0.1", addrB, 17, 0, segment(67, 68, m))) }, 1, 0},
 		{"in a VLAN", func(m string, k uint16) []byte {
 			return ether(routerMAC(), l.a.iface.MAC, 0x8100, append([]byte{0, 5, 8, 0}, ip4(addrA, addrB, 17, 0, segment(k, 9, m))...))
 		}, 0, 0},
@@ -330,8 +331,8 @@ func TestForgedFrames(t *testing.T) {
 			binary.BigEndian.PutUint16(p[10:], checksum(p[:28]))
 			return l.from4(p)
 		}, 0, 0},
-		{"an ARP answer for another, to all", func(m string, k uint16) []byte { return arp(broadcast, 2, l.a.iface.MAC, addrB, broadcast, addrB, m) }, 0, 1},
-		{"an ARP answer for the router, to another", func(m string, k uint16) []byte {
+		{"an ARP reply for another, to all", func(m string, k uint16) []byte { return arp(broadcast, 2, l.a.iface.MAC, addrB, broadcast, addrB, m) }, 0, 1},
+		{"an ARP reply for the router, to another", func(m string, k uint16) []byte {
 			return arp(l.b.iface.MAC, 2, l.a.iface.MAC, "10.0.0.1", l.b.iface.MAC, addrB, m)
 		}, 0, 0},
 		{"an ARP question of its own", func(m string, k uint16) []byte { return arp(broadcast, 1, l.a.iface.MAC, addrA, broadcast, addrB, m) }, 0, 0},
@@ -350,7 +351,7 @@ func TestForgedFrames(t *testing.T) {
 			if after.Spoofed-before.Spoofed != test.spoofed || after.SpoofedARP-before.SpoofedARP != test.arp {
 				t.Errorf("%d packets and %d ARP messages are counted, not %d and %d", after.Spoofed-before.Spoofed, after.SpoofedARP-before.SpoofedARP, test.spoofed, test.arp)
 			}
-			// Nobody took any of it to heart: honest packets go where they went.
+			// The forged frames changed no state: valid packets still take the same paths.
 			for name, honest := range map[string]func(string, uint16) []byte{
 				"IPv4": func(m string, k uint16) []byte { return l.from4(ip4(addrA, addrB, 17, 0, segment(k, 9, m))) },
 				"IPv6": func(m string, k uint16) []byte { return l.from6(udp6(addr6A, addr6B, k, 9, m)) },
@@ -363,7 +364,8 @@ func TestForgedFrames(t *testing.T) {
 	}
 }
 
-// Fragments are judged as what they are parts of; what is too long for the next link is cut up, or sent back.
+// Fragments are filtered as the reassembled packet. A packet that is too long for the next link is fragmented, or
+// refused with an ICMP error.
 func TestFragmentsAndLongPackets(t *testing.T) {
 	l := newLane(t)
 	only := []netfw.Rule{cidr(netfw.UDP, 9, 9, "0.0.0.0/0")}
@@ -435,11 +437,12 @@ func TestFragmentsAndLongPackets(t *testing.T) {
 	}
 }
 
-// Groups know connections: answers pass where questions did, errors too, and revoking a rule ends nothing that has begun.
+// Security groups are stateful: replies and ICMP errors pass if the request did, and revoking a rule ends no
+// established connection.
 func TestRepliesPassAndRevokingARuleEndsNoConnection(t *testing.T) {
 	l := newLane(t)
 	l.allow([]netfw.Rule{cidr(netfw.UDP, 9, 9, "0.0.0.0/0"), cidr(netfw.ICMP, 8, 0, "0.0.0.0/0")}, []netfw.Rule{everywhere()})
-	question := func(port uint16) (k uint16) {
+	request := func(port uint16) (k uint16) {
 		l.arrives(func(m string, n uint16) []byte {
 			k = n
 			return l.from4(ip4(addrA, addrB, 17, 0, segment(n, port, m)))
@@ -451,16 +454,16 @@ func TestRepliesPassAndRevokingARuleEndsNoConnection(t *testing.T) {
 		l.num++
 		mark := fmt.Sprintf("back-%06d", l.num)
 		l.b.send(ether(routerMAC(), l.b.iface.MAC, 0x0800, packet(mark)))
-		l.settle(l.b)
+		l.flush(l.b)
 		if l.got(l.a, mark) != want {
 			t.Errorf("%s: it comes back: %v", name, !want)
 		}
 	}
-	k := question(9)
-	back("an answer", true, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(9, k, m)) })
-	back("an answer from another port", false, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(10, k, m)) })
-	back("an answer to another port", false, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(9, k+1, m)) })
-	// An error about the question comes from the receiver, quoting it.
+	k := request(9)
+	back("a reply", true, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(9, k, m)) })
+	back("a reply from another port", false, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(10, k, m)) })
+	back("a reply to another port", false, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(9, k+1, m)) })
+	// The receiver sends an ICMP error that quotes the request.
 	about := func(port uint16) func(string) []byte {
 		return func(m string) []byte {
 			quoted := ip4(addrA, addrB, 17, 0, segment(k, port, m))
@@ -473,7 +476,7 @@ func TestRepliesPassAndRevokingARuleEndsNoConnection(t *testing.T) {
 	back("an error about what was never asked", false, about(11))
 	back("a question the other way", false, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(1, 9, m)) })
 	l.allow(nil, nil) // all rules are revoked
-	back("an answer after its rule was revoked", true, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(9, k, m)) })
+	back("a reply after its rule was revoked", true, func(m string) []byte { return ip4(addrB, addrA, 17, 0, segment(9, k, m)) })
 	if !l.arrives(func(m string, _ uint16) []byte { return l.from4(ip4(addrA, addrB, 17, 0, segment(k, 9, m))) }) {
 		t.Error("the next packet of the flow does not arrive after its rule was revoked")
 	}

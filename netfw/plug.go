@@ -25,9 +25,9 @@ func (h *Host) find(networkID, iface string) (*network, Interface, error) {
 	return n, i, nil
 }
 
-// PrepareTap makes the tap of an applied interface in the host's namespace, unless it is there, and returns its name. The
-// tap is down. If an earlier run of the guest left a tap in the network's namespace, PrepareTap removes it. It returns
-// ErrInUse if a guest still has that one open.
+// PrepareTap creates the tap of an applied interface in the host's namespace, unless it exists, and returns its name.
+// The tap is down. If an earlier run of the guest left a tap in the network's namespace, PrepareTap removes it. It
+// returns ErrInUse if a guest still has the old tap open.
 func (h *Host) PrepareTap(ctx context.Context, networkID, iface string) (string, error) {
 	n, i, err := h.find(networkID, iface)
 	if err != nil {
@@ -68,7 +68,7 @@ func (h *Host) PrepareTap(ctx context.Context, networkID, iface string) (string,
 	case outside.Attrs().Alias == mark:
 		return name, link.SetMTU(nil, outside, n.mtu)
 	case h.ownsLink(name, outside.Attrs().Alias):
-		// It was made for another network, or not completed.
+		// The existing tap was created for another network, or is incomplete.
 		if err := link.DeleteLink(nil, name); err != nil {
 			return "", err
 		}

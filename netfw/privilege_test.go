@@ -22,7 +22,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// playPlain does all that a server does for a guest.
+// playPlain performs all the network operations that a host needs to run a guest.
 func playPlain(ctx context.Context) error {
 	h, err := netfw.Open(ctx, netfw.Config{})
 	if errors.Is(err, netfw.ErrPrivilege) {
@@ -50,24 +50,24 @@ func playPlain(ctx context.Context) error {
 	return err
 }
 
-// A process without the privileges is told which it lacks, and has changed nothing. With those that are asked for, and no others,
-// everything works.
-func TestPrivileges(t *testing.T) {
+// A process that lacks privileges gets an error that names them, and changes nothing. With exactly the documented
+// privileges, everything works.
+func TestMissingPrivilegesAreReported(t *testing.T) {
 	const nobody = 65534
 	all := []uintptr{unix.CAP_NET_ADMIN, unix.CAP_SYS_ADMIN, unix.CAP_NET_BIND_SERVICE}
 	closed := []string{"write in " + link.Dir + ": permission denied"}
-	if st, err := os.Stat("/dev/net/tun"); err != nil || st.Mode()&0o006 != 0o006 { // it is for all on some machines
+	if st, err := os.Stat("/dev/net/tun"); err != nil || st.Mode()&0o006 != 0o006 { // on some systems everybody may open the device
 		closed = append(closed, "open /dev/net/tun: permission denied")
 	}
 	for _, test := range []struct {
 		name  string
 		uid   uint32
 		caps  []uintptr
-		lacks []string // all of it; none: everything works
+		lacks []string // all missing privileges; empty if everything works
 	}{
 		{"root", 0, nil, nil},
-		{"the capabilities and the folder", nobody, append([]uintptr{unix.CAP_DAC_OVERRIDE}, all...), nil},
-		{"the capabilities without the folder", nobody, all, closed},
+		{"the capabilities and the directory", nobody, append([]uintptr{unix.CAP_DAC_OVERRIDE}, all...), nil},
+		{"the capabilities without the directory", nobody, all, closed},
 		{"no CAP_NET_ADMIN", nobody, append([]uintptr{unix.CAP_DAC_OVERRIDE}, all[1:]...), []string{"it lacks CAP_NET_ADMIN"}},
 		{"no CAP_SYS_ADMIN", nobody, []uintptr{unix.CAP_DAC_OVERRIDE, all[0], all[2]}, []string{"it lacks CAP_SYS_ADMIN"}},
 		{"no CAP_NET_BIND_SERVICE", nobody, []uintptr{unix.CAP_DAC_OVERRIDE, all[0], all[1]}, []string{"it lacks CAP_NET_BIND_SERVICE"}},
@@ -76,14 +76,14 @@ func TestPrivileges(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			before, err := snapshot()
 			testutil.Must(t, err)
-			cmd := exec.Command("/proc/self/exe") // the file itself lies where others may not look
+			cmd := exec.Command("/proc/self/exe") // the test binary is in a directory that other users cannot read
 			cmd.Env = append(os.Environ(), roleVar+"="+rolePlain)
 			cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: test.uid, Gid: test.uid}, AmbientCaps: test.caps, Pdeathsig: syscall.SIGKILL}
 			var out bytes.Buffer
 			cmd.Stdout, cmd.Stderr = &out, &out
 			err = cmd.Run()
 			if (err == nil) != (test.lacks == nil) {
-				t.Fatalf("%v: %s", err, &out)
+				t.Fatalf("the child process ended with error %v, want missing privileges %v; output: %s", err, test.lacks, &out)
 			}
 			if test.lacks != nil {
 				want := "ErrPrivilege\n" + rolePlain + ": " + netfw.ErrPrivilege.Error() + ": " + strings.Join(test.lacks, ", ") + "; run it as root\n"

@@ -32,7 +32,7 @@ type TargetKind uint8
 const (
 	// Blackhole drops the packets.
 	Blackhole TargetKind = iota
-	// InternetGateway sends the packets through the uplink, if their sender has an address to leave with.
+	// InternetGateway sends the packets through the uplink, if their source address has a translation for the outside.
 	InternetGateway
 )
 

@@ -38,7 +38,7 @@ func in(t testing.TB, ns *link.Namespace, args ...string) string {
 	return string(out)
 }
 
-// dhcp configures the guest by a real client, and returns what it was told.
+// dhcp configures the guest with a real DHCP client, and returns the settings that the client received.
 func (g *guest) dhcp() string {
 	g.t.Helper()
 	script := filepath.Join(g.t.TempDir(), "script")
@@ -54,11 +54,11 @@ echo "ip=$ip mask=$mask router=$router dns=$dns domain=$domain hostname=$hostnam
 		"-O", "staticroutes", "-O", "hostname", "-O", "mtu", "-O", "ntpsrv")
 }
 
-func TestDHCP(t *testing.T) {
+func TestGuestIsConfiguredByDHCP(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-f1", "10.1.0.0/16")
 	n.MTU = 1450
-	// Not even a group is needed for what every guest gets.
+	// DHCP works without any security group.
 	a := c.guest(n, "10.1.0.10")
 	b := c.guest(n, "10.1.0.11")
 	for _, g := range []*guest{a, b} {
@@ -73,9 +73,9 @@ func TestDHCP(t *testing.T) {
 		}
 	}
 	if !a.pings("10.1.0.1") {
-		t.Error("the router does not answer")
+		t.Error("the router does not reply to a ping")
 	}
-	// After a restart of the server the address can be had again.
+	// The guest gets the same address after the host process has restarted.
 	testutil.Must(t, c.host.Close())
 	c.open()
 	c.apply(n)
@@ -84,7 +84,7 @@ func TestDHCP(t *testing.T) {
 	}
 }
 
-func TestDNS(t *testing.T) {
+func TestGuestResolvesNames(t *testing.T) {
 	up, err := net.ListenPacket("udp", "127.0.0.1:0")
 	testutil.Must(t, err)
 	defer func() { _ = up.Close() }()
@@ -131,13 +131,12 @@ func TestDNS(t *testing.T) {
 	}
 }
 
-// metadata asks the metadata service from inside of a namespace.
+// metadata sends a request to the metadata service from a namespace.
 func metadata(ns *link.Namespace, method, path string, headers ...string) (int, string, error) {
 	return askWithin(brief, time.Second, ns, method, path, headers...)
 }
 
-// askWithin asks the metadata service once: a connection that is not made, or a request that is not answered in time, is not
-// tried again.
+// askWithin sends one request to the metadata service. It does not retry if the connection or the response times out.
 func askWithin(dial, all time.Duration, ns *link.Namespace, method, path string, headers ...string) (int, string, error) {
 	client := &http.Client{Timeout: all, Transport: &http.Transport{DisableKeepAlives: true,
 		DialContext: func(context.Context, string, string) (net.Conn, error) {
@@ -166,7 +165,7 @@ const (
 	tokenHeader = "X-Aws-Ec2-Metadata-Token"
 )
 
-func TestMetadata(t *testing.T) {
+func TestGuestReadsItsOwnMetadata(t *testing.T) {
 	hops := 1
 	cfg := netfw.Config{TokenKey: imds.NewTokenKey(), Metadata: func(_ context.Context, network, iface string) (*imds.Instance, error) {
 		return &imds.Instance{ID: "i-of-" + network + "-" + iface, TokenRequired: true, HopLimit: hops}, nil
@@ -174,7 +173,7 @@ func TestMetadata(t *testing.T) {
 	c := newCloud(t, cfg)
 	var guests []*guest
 	for _, id := range []string{"vpc-f3", "vpc-f4"} {
-		// The same addresses twice: who asks is known all the same.
+		// Two networks use the same addresses, and the service still identifies each caller.
 		n := c.network(id, "10.0.0.0/16")
 		guests = append(guests, c.guest(n, "10.0.0.10").static(), c.guest(n, "10.0.0.11").static())
 	}
@@ -196,7 +195,7 @@ func TestMetadata(t *testing.T) {
 	if status, _, err := metadata(guests[1].ns, "GET", "/latest/meta-data/instance-id", tokenHeader, tokens[0]); err != nil || status != 401 {
 		t.Errorf("another instance's token: %d %v", status, err)
 	}
-	// Tokens outlive a restart when their key does.
+	// Tokens stay valid after a restart with the same key.
 	testutil.Must(t, c.host.Close())
 	c.open()
 	for _, n := range c.nets {
@@ -206,7 +205,7 @@ func TestMetadata(t *testing.T) {
 		t.Errorf("after a restart: %d %v", status, err)
 	}
 
-	// Behind the guest is a container: one hop more.
+	// A container behind the guest adds one hop.
 	g := guests[0]
 	name := fmt.Sprintf("container-%d-%s", os.Getpid(), g.iface.ID)
 	inner, err := link.EnsureNamespace(name)
@@ -227,10 +226,10 @@ func TestMetadata(t *testing.T) {
 	for _, cmd := range []string{"ip addr add 172.17.0.2/16 dev eth0", "ip link set eth0 up", "ip route add default via 172.17.0.1"} {
 		in(t, inner, strings.Fields(cmd)...)
 	}
-	for ns, name := range map[*link.Namespace]string{g.ns: "veth0", inner: "eth0"} { // the kernel looks after new links once a second
+	for ns, name := range map[*link.Namespace]string{g.ns: "veth0", inner: "eth0"} { // the kernel processes the state of new links once per second
 		in(t, ns, "sh", "-c", "until ip link show "+name+" | grep -q 'state UP'; do sleep 0.02; done")
 	}
-	got := g.watch(func(b []byte) bool { // packets with content from the service, that may take one hop
+	got := g.watch(func(b []byte) bool { // packets from the service that have a payload and a TTL of one hop
 		return len(b) > 54 && b[12] == 8 && b[23] == 6 && binary.BigEndian.Uint16(b[34:]) == 80 && strings.Contains(string(b[54:]), "HTTP/1.1 200") && b[22] == 1
 	})
 	if status, _, err := metadata(inner, "PUT", "/latest/api/token", ttlHeader, "60"); err == nil {
@@ -256,21 +255,21 @@ func TestServicesAreNotOpenToOthers(t *testing.T) {
 	if _, _, err := metadata(a.ns, "GET", "/"); err != nil {
 		t.Errorf("metadata: %v", err)
 	}
-	// By the router's other addresses, and from the uplink, nothing answers.
+	// The services do not respond at the router's other addresses, or to the uplink.
 	for _, addr := range []string{"10.0.0.1:80", "10.0.0.2:80", "10.0.0.1:53", "169.254.169.254:53", "10.0.0.1:67"} {
 		if conn, err := a.dial(addr); err == nil {
 			_ = conn.Close()
-			t.Errorf("%s answers", addr)
+			t.Errorf("%s responds, want it closed", addr)
 		}
 	}
 	a.set(n, func(i *netfw.Interface) { i.Addresses[0].Public = netip.MustParseAddr("203.0.113.5") })
 	if _, ok := reachesFrom(nil, "203.0.113.5:53"); ok {
-		t.Error("the resolver answers to the outside")
+		t.Error("the resolver responds to the outside")
 	}
 	n.NoDNS = true
 	c.apply(n)
 	if conn, err := a.dial("10.0.0.2:53"); err == nil {
 		_ = conn.Close()
-		t.Error("the resolver answers though it is off")
+		t.Error("the resolver responds though it is off")
 	}
 }

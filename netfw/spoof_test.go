@@ -43,7 +43,7 @@ func checksum(b []byte) uint16 {
 	return ^uint16(sum)
 }
 
-// routerMAC is where guests send what is for others.
+// routerMAC returns the MAC to which guests send all routed packets.
 func routerMAC() net.HardwareAddr { return link.RouterMAC[:] }
 
 // arpRequest is a frame that asks who has an address.
@@ -55,7 +55,7 @@ func arpRequest(etherSrc, sender net.HardwareAddr, senderIP, target string) []by
 	return append(append(b, 0, 0, 0, 0, 0, 0), netip.MustParseAddr(target).AsSlice()...)
 }
 
-// watch counts frames that the guest gets and that hold for f.
+// watch counts the frames that the guest receives and that f matches.
 func (g *guest) watch(f func([]byte) bool) *atomic.Int64 {
 	var n atomic.Int64
 	see := func(b []byte) {
@@ -67,7 +67,7 @@ func (g *guest) watch(f func([]byte) bool) *atomic.Int64 {
 	return &n
 }
 
-// udpTo holds for UDP packets to a port.
+// udpTo matches UDP packets to a port.
 func udpTo(port uint16) func([]byte) bool {
 	return func(b []byte) bool {
 		return len(b) >= 42 && b[12] == 8 && b[13] == 0 && b[23] == 17 && binary.BigEndian.Uint16(b[36:]) == port
@@ -76,8 +76,8 @@ func udpTo(port uint16) func([]byte) bool {
 
 func arpReply(b []byte) bool { return len(b) >= 42 && b[12] == 8 && b[13] == 6 && b[21] == 2 }
 
-// settle waits until a count has reached n, or for a while.
-func settle(n *atomic.Int64, want int64) int64 {
+// waitForCount waits until n has reached want or a timeout has passed, and returns n.
+func waitForCount(n *atomic.Int64, want int64) int64 {
 	for end := time.Now().Add(brief); n.Load() < want && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
@@ -85,7 +85,7 @@ func settle(n *atomic.Int64, want int64) int64 {
 	return n.Load()
 }
 
-func TestSpoofedPackets(t *testing.T) {
+func TestSpoofedPacketsAreDroppedAndCounted(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-d1", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
@@ -96,7 +96,7 @@ func TestSpoofedPackets(t *testing.T) {
 	got := b.watch(udpTo(9000))
 
 	a.send(udp(a.iface.MAC, router, "10.0.0.10", "10.0.0.11", 1, 9000, "good"))
-	if settle(got, 1) != 1 {
+	if waitForCount(got, 1) != 1 {
 		t.Fatal("an honest packet does not pass")
 	}
 	for _, f := range [][]byte{
@@ -111,29 +111,29 @@ func TestSpoofedPackets(t *testing.T) {
 	} {
 		a.send(f)
 	}
-	if settle(got, 2) != 1 {
+	if waitForCount(got, 2) != 1 {
 		t.Error("a forged packet passes")
 	}
-	// Two of them the kernel itself finds impossible, after the guard has counted.
+	// The kernel itself rejects two of the packets, after the guard chain has counted them.
 	if s := a.status(); s.Spoofed != 8 {
 		t.Errorf("%d forged packets are counted, not 8", s.Spoofed)
 	}
 	a.send(udp(a.iface.MAC, router, "10.0.0.10", "10.0.0.11", 1, 9000, "good"))
-	if settle(got, 2) != 2 {
+	if waitForCount(got, 2) != 2 {
 		t.Error("an honest packet does not pass after forged ones")
 	}
 
-	// A guest that routes for others may send what is not its own, but not by another card.
+	// A guest without the source check may send from other IP addresses, but not from another MAC.
 	n.Interfaces[0].AnySource = true
 	c.apply(n)
 	a.send(udp(a.iface.MAC, router, "10.9.9.9", "10.0.0.11", 1, 9000, "routed"))
 	a.send(udp(other, router, "10.9.9.9", "10.0.0.11", 1, 9000, "wrong MAC"))
-	if settle(got, 4) != 3 {
+	if waitForCount(got, 4) != 3 {
 		t.Errorf("%d packets passed, not 3", got.Load())
 	}
 }
 
-func TestSpoofedARP(t *testing.T) {
+func TestSpoofedARPIsDroppedAndCounted(t *testing.T) {
 	c := newCloud(t, netfw.Config{})
 	n := c.network("vpc-d2", "10.0.0.0/16")
 	n.Groups = []netfw.Group{openGroup("sg-1")}
@@ -142,14 +142,14 @@ func TestSpoofedARP(t *testing.T) {
 	other := net.HardwareAddr{2, 7, 7, 7, 7, 7}
 	got := a.watch(arpReply)
 
-	// The router answers for itself and for every guest, but not for who is not there.
+	// The router replies for itself and for every guest, but not for unassigned addresses.
 	a.send(arpRequest(a.iface.MAC, a.iface.MAC, "10.0.0.10", "10.0.0.1"))
 	a.send(arpRequest(a.iface.MAC, a.iface.MAC, "10.0.0.10", b.ip()))
 	a.send(arpRequest(a.iface.MAC, a.iface.MAC, "10.0.0.10", "10.0.0.99"))
-	if n := settle(got, 2); n != 2 {
-		t.Fatalf("%d answers, not 2", n)
+	if n := waitForCount(got, 2); n != 2 {
+		t.Fatalf("got %d ARP replies, want 2", n)
 	}
-	// Whoever asks whether its own address is free hears nothing.
+	// An ARP probe for the guest's own address gets no reply.
 	a.send(arpRequest(a.iface.MAC, a.iface.MAC, "0.0.0.0", "10.0.0.10"))
 	for _, f := range [][]byte{
 		arpRequest(other, a.iface.MAC, "10.0.0.10", "10.0.0.1"),
@@ -159,8 +159,8 @@ func TestSpoofedARP(t *testing.T) {
 	} {
 		a.send(f)
 	}
-	if n := settle(got, 3); n != 2 {
-		t.Errorf("%d answers, not 2", n)
+	if n := waitForCount(got, 3); n != 2 {
+		t.Errorf("got %d ARP replies, want 2", n)
 	}
 	if s := a.status(); s.SpoofedARP != 4 {
 		t.Errorf("%d forged messages are counted, not 4", s.SpoofedARP)
@@ -176,7 +176,7 @@ func TestUnpluggedTapIsSilent(t *testing.T) {
 	b := c.guest(n, "10.0.0.11", "sg-1").static()
 	b.mustReach("10.0.0.10:80")
 	if _, err := c.host.PrepareTap(t.Context(), n.ID, a.iface.ID); err == nil {
-		t.Error("a tap that a guest holds is made anew")
+		t.Error("PrepareTap replaced a tap that a guest has open")
 	}
 	conn, err := b.dial("10.0.0.10:80")
 	testutil.Must(t, err)
@@ -184,7 +184,8 @@ func TestUnpluggedTapIsSilent(t *testing.T) {
 	if _, ok := ask(conn); !ok {
 		t.Fatal("the flow does not work")
 	}
-	// The interface goes while its guest runs: nothing passes, not even of known flows, and its rules are gone.
+	// The interface is removed while its guest runs. No packet passes, not even of established flows, and the rules are
+	// deleted.
 	gone := *n
 	gone.Interfaces = n.Interfaces[1:]
 	c.apply(&gone)
@@ -194,14 +195,14 @@ func TestUnpluggedTapIsSilent(t *testing.T) {
 	if _, err := c.host.PrepareTap(t.Context(), n.ID, a.iface.ID); err == nil {
 		t.Error("there is a tap for an interface that is not wanted")
 	}
-	// It comes back, with the same address.
+	// The interface is added again, with the same address.
 	a.stop()
 	c.apply(n)
 	a.start()
 	a.static()
 	a.listen(80)
 	b.mustReach("10.0.0.10:80")
-	// The machine stops and starts again: its tap is made anew.
+	// The guest stops and starts, so its tap is created again.
 	a.stop()
 	a.start()
 	a.static()

@@ -86,9 +86,9 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 	for _, n := range h.mu.networks {
 		networks = append(networks, n)
 	}
-	member := h.mu.cluster != nil
+	testHost := h.mu.cluster != nil
 	h.mu.Unlock()
-	owned := map[string]bool{publicOverlayName(h.cfg.Prefix): member, tunnelName(h.cfg.Prefix): member && h.cfg.TunnelSecret != nil}
+	owned := map[string]bool{publicOverlayName(h.cfg.Prefix): testHost, tunnelName(h.cfg.Prefix): testHost && h.cfg.TunnelSecret != nil}
 	for _, n := range networks {
 		n.mu.Lock()
 		if n.removed { // what a failed Remove left is a leftover, too
@@ -130,7 +130,7 @@ func (h *Host) Leftovers(ctx context.Context) ([]Leftover, error) {
 		}
 		left = append(left, Leftover{kind, a.Name})
 	}
-	if len(networks) == 0 && !member {
+	if len(networks) == 0 && !testHost {
 		existing, err := h.outside.Exists()
 		if err != nil {
 			return nil, err

@@ -30,13 +30,13 @@ func addAddr(t *testing.T, ns *link.Namespace, name, addr string) {
 	a, err := netlink.ParseAddr(addr)
 	testutil.Must(t, err)
 	if a.IP.To4() == nil {
-		a.Flags = 0x02 // IFA_F_NODAD: it is there at once
+		a.Flags = 0x02 // IFA_F_NODAD: the address is usable at once
 	}
 	testutil.Must(t, h.AddrAdd(l, a))
 	t.Cleanup(func() { _ = h.AddrDel(l, a) }) // the link may be gone by then
 }
 
-// hostListens answers on an address of the host.
+// hostListens starts a listener on an address of the host.
 func hostListens(t *testing.T, addr string) {
 	t.Helper()
 	l, err := net.Listen("tcp", addr)
@@ -45,15 +45,15 @@ func hostListens(t *testing.T, addr string) {
 	go echo(l)
 }
 
-// From a guest nothing of the host can be reached but its services, by whatever address, and nothing that only hosts may ask. Others
-// reach what they reached: the firewall is about guests alone.
+// A guest can reach only the listed services of the host, at any address, and no endpoint that is meant for hosts only.
+// Other clients are not affected, because the firewall applies only to guests.
 func TestHostIsClosed(t *testing.T) {
 	ext := outside(t)
 	const lan6, agent, azure = "fd77::1", "169.254.169.249", "168.63.129.16"
 	addAddr(t, nil, "ext0", lan6+"/64")
 	addAddr(t, ext, "eth0", "fd77::2/64")
 	addAddr(t, nil, "lo", "169.254.7.7/32")
-	for _, a := range []string{agent, azure} { // what clouds have beside the host
+	for _, a := range []string{agent, azure} { // endpoints that clouds offer to their hosts
 		addAddr(t, ext, "eth0", a+"/32")
 		ext0, err := netlink.LinkByName("ext0")
 		testutil.Must(t, err)
@@ -66,7 +66,8 @@ func TestHostIsClosed(t *testing.T) {
 	hostListens(t, ":7010")
 	hostListens(t, hostAddr+":7011")
 	hostListens(t, "169.254.7.7:7011")
-	// A port that the host passes on, as container engines do; to one that guests may reach, but not by way of this.
+	// The host forwards a port, as container engines do. Guests may reach the target directly, but not through the
+	// forwarded port.
 	nft := exec.Command("nft", "-f", "-")
 	nft.Stdin = strings.NewReader(fmt.Sprintf("table ip publish {\nchain pre {\ntype nat hook prerouting priority -100\ntcp dport 7003 dnat to %s:7010\n}\n}\n", hostAddr))
 	if out, err := nft.CombinedOutput(); err != nil {
@@ -104,7 +105,8 @@ func TestHostIsClosed(t *testing.T) {
 		)
 	}
 	named.reachesNone("["+lan6+"]:7000", "["+lan6+"]:7010", "[fe80::1%eth0]:7000", "[fd77::2]:8000")
-	// A guest that sends to loopback addresses on the wire does not get further: its own stack would keep them.
+	// Packets to loopback addresses are dropped too. They are sent as raw frames, because the guest's own stack would
+	// not transmit them.
 	before := len(c.hostFlows("127.0.0.1"))
 	named.send(udp(named.iface.MAC, link.RouterMAC[:], named.ip(), "127.0.0.1", 1, 7000, "hello"))
 	if after := len(c.hostFlows("127.0.0.1")); after != before {
@@ -127,7 +129,7 @@ func TestHostIsClosed(t *testing.T) {
 	}
 }
 
-// reachesNone tries all addresses at a time.
+// reachesNone checks, concurrently, that the guest reaches none of the addresses.
 func (g *guest) reachesNone(addrs ...string) {
 	g.t.Helper()
 	var tries sync.WaitGroup
@@ -155,22 +157,22 @@ func (c *cloud) hostFlows(dst string) []*netlink.ConntrackFlow {
 	return to
 }
 
-// withoutNamed makes /run what it is on a machine on which nobody named a network namespace yet.
+// withoutNamed sets up /run as on a system that has never had a named network namespace.
 func withoutNamed(t *testing.T) {
 	t.Helper()
 	testutil.Must(t, mountTmpfs("/run"))
 	t.Cleanup(func() { testutil.Must(t, unmount("/run")) })
 }
 
-// Somebody else adds a network namespace while guests run: "ip netns" mounts the folder of the names upon itself when it is the first.
-// Networks go all the same, and come back.
+// Another program adds a network namespace while guests run. On first use, "ip netns" bind-mounts the directory of
+// named namespaces onto itself. Networks can still be removed and created again.
 func TestNetworksAreRemovedDespiteForeignNamespaces(t *testing.T) {
 	for name, before := range map[string]func(t *testing.T, vpc string){
 		"made now": func(*testing.T, string) {},
 		"made by an earlier version": func(t *testing.T, vpc string) {
 			file := link.Dir + "/" + netfw.NamespaceName("au", vpc)
 			if out, err := exec.Command("sh", "-c", "mkdir "+link.Dir+" && touch "+file+" && unshare --net="+file+" true").CombinedOutput(); err != nil {
-				t.Fatalf("%v: %s", err, out)
+				t.Fatalf("creating a named namespace with unshare: %v: %s", err, out)
 			}
 		},
 	} {

@@ -73,8 +73,9 @@ type Interface struct {
 	AnySource bool
 	// Hostname is the host name that DHCP gives the guest. Empty means a name made of the address, such as ip-10-0-0-5.
 	Hostname string
-	// Standby says that the guest runs on another host, or may. It has its tap and its rules here, but its addresses are
-	// neither routed to the tap nor announced. While a guest moves, its interface is also among Network.Remote.
+	// Standby says that the guest runs, or may run, on another host. The interface has its tap and its rules here, but
+	// its addresses are neither routed to the tap nor announced. While a guest moves, its interface is also among
+	// Network.Remote.
 	Standby bool
 }
 

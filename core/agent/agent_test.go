@@ -27,7 +27,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// host is a cloud of one host, whose machines are those of the in-memory driver.
+// host is a cloud of one host that runs VMs on the in-memory driver.
 type host struct {
 	*testing.T
 	compute *controlplane.Services
@@ -38,13 +38,13 @@ type host struct {
 	agent   *agent.Agent
 }
 
-// slowStarts is a driver whose machines come up once they are let.
+// slowStarts is a driver whose VMs start only when the test releases them.
 type slowStarts struct {
 	hypervisor.Driver
 	mu    sync.Mutex
 	slow  bool
 	fail  error         // of each start, while it is set
-	begun chan string   // the machines that are held
+	begun chan string   // the VMs whose start is blocked
 	let   chan struct{} // closed: they come up
 }
 
@@ -179,8 +179,7 @@ func (h *host) become(want records.State, ids ...string) {
 	}
 }
 
-// Machines that are slow to come up hold back others that come up at most: none that is to stop, to end, or whose
-// launch is taken back.
+// VMs that start slowly delay only other starts. They do not delay a stop, a termination or a cancelled launch.
 func TestSlowStartsDelayOnlyOtherStarts(t *testing.T) {
 	const parallel = 3
 	h := newHost(t, parallel)
@@ -192,7 +191,7 @@ func TestSlowStartsDelayOnlyOtherStarts(t *testing.T) {
 	<-h.driver.begun
 	h.driver.set(false)
 	beside := h.launch(2)
-	h.become(records.Running, beside...) // there are places for them
+	h.become(records.Running, beside...) // start slots are free for them
 
 	h.driver.set(true)
 	slow = append(slow, h.launch(2*parallel)...) // now there are none
@@ -226,11 +225,11 @@ func TestSlowStartsDelayOnlyOtherStarts(t *testing.T) {
 	}
 }
 
-// An instance that does not come up says why, as long as it does not.
+// An instance that cannot start shows the reason for as long as it is delayed.
 func TestPendingInstanceShowsWhyItIsDelayed(t *testing.T) {
 	h := newHost(t, 1)
 	for cause, want := range map[error]string{
-		fmt.Errorf("start: %w", hypervisor.ErrUnavailable): "The hypervisor of the host does not answer",
+		fmt.Errorf("start: %w", hypervisor.ErrUnavailable): "The hypervisor of the host does not respond",
 		errors.New("out of luck"):                          "The virtual machine could not be started",
 	} {
 		want = "Server.InternalError: " + want + "; it is tried again"
@@ -264,7 +263,7 @@ func (d *slowStarts) failWith(err error) {
 	d.fail = err
 }
 
-// The instances of a host start again after its boot, also if the first agent ends before it has started them.
+// The instances of a host start again after it boots, even if the first agent exits before it has started them.
 func TestInstancesRestartAfterAnInterruptedHostBoot(t *testing.T) {
 	h, ctx := newHost(t, 1), t.Context()
 	id := h.launch(1)[0]

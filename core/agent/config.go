@@ -54,7 +54,7 @@ type Config struct {
 	// SweepEvery is the interval at which unused files, VMs and network devices are looked for.
 	SweepEvery time.Duration
 
-	// Address returns the IP address by which other hosts reach this one; "" while the server is alone.
+	// Address returns the IP address by which other hosts reach this host, or "" while the node is not in a cluster.
 	Address func() string
 	// Lease is how long fenced guests run on without the cluster, and Keeper the command that calls fence.Keep.
 	Lease  time.Duration

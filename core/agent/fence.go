@@ -70,7 +70,7 @@ func (k *kernelFence) extend(ctx context.Context, deadline time.Duration) error 
 
 func (k *kernelFence) recordsChanged() { k.allFenced.Store(false) }
 
-// EnsureFenced puts the emulator of an instance behind the fence if it needs that, and only then tells the store.
+// EnsureFenced fences the emulator of an instance if it needs fencing, and only then records that in the store.
 func (k *kernelFence) EnsureFenced(ctx context.Context, i *records.Instance) error {
 	if !k.leased.Load() && !i.Fenced {
 		return nil

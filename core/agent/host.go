@@ -54,7 +54,7 @@ func bootID() string {
 	return strings.TrimSpace(string(b))
 }
 
-// maxFurther is how many addresses a host tells the others besides that of the cluster.
+// maxFurther is how many addresses a host advertises to other hosts besides its cluster address.
 const maxFurther = 1024
 
 // storeAddresses brings the addresses in the record of this host up to date.

@@ -19,8 +19,8 @@ const DefaultLease = 20 * time.Second
 // leaseRetry is the interval at which a host without a lease checks whether it needs one, or tries again to renew it.
 const leaseRetry = 500 * time.Millisecond
 
-// hostLease holds the host lease, and keeps the host's state in the store up to date. A server that is alone holds no
-// lease.
+// hostLease holds the host lease, and keeps the host's state in the store up to date. A node that is not in a cluster
+// holds no lease.
 type hostLease struct {
 	cfg     *Config
 	log     *slog.Logger
@@ -45,7 +45,7 @@ func (l *hostLease) acquire(ctx context.Context) error {
 	return l.checkHost(ctx)
 }
 
-// run renews the lease until ctx is done. A server that is alone begins to renew when it becomes a node of a cluster.
+// run renews the lease until ctx is done. A single node begins to renew when it becomes part of a cluster.
 func (l *hostLease) run(ctx context.Context) {
 	// The checks have a goroutine of their own, so that a slow hypervisor does not cost the lease.
 	checks := controller.New(controller.Config[controller.Singleton]{
@@ -98,7 +98,7 @@ func (l *hostLease) checkHost(ctx context.Context) error {
 	}
 	problem := ""
 	if l.cfg.Hypervisor.Down() != nil {
-		problem = "its hypervisor does not answer"
+		problem = "its hypervisor does not respond"
 	}
 	if h.State == records.HostLost || h.Problem != problem {
 		return l.cfg.Compute.Hosting.SetHostState(ctx, h, problem)

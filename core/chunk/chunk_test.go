@@ -26,11 +26,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
-var chainSeed = flag.Uint64("chunk.seed", 0, "seed of TestChain; 0 is the default of the tier")
+var chainSeed = flag.Uint64("chunk.seed", 0, "seed of TestDeletingAChainOfMapsLosesAndLeaksNothing; 0 is the default of the tier")
 
 var errKilled = errors.New("killed")
 
-// world is a real store and a bucket in memory. Both fail from a chosen step on, as they do for a process that is killed.
+// world is a real store and an in-memory bucket. Both fail from a chosen step on, which simulates a killed process.
 type world struct {
 	kv.Store
 	mu      sync.Mutex
@@ -90,7 +90,7 @@ func (b bucket) Get(_ context.Context, key string) (io.ReadCloser, int64, error)
 	return io.NopCloser(bytes.NewReader(data)), int64(len(data)), err
 }
 
-// retry kills f at random steps until it gets through.
+// retry kills f at random steps until it succeeds.
 func (w *world) retry(t *testing.T, r *rand.Rand, f func() error) {
 	t.Helper()
 	for {
@@ -103,7 +103,7 @@ func (w *world) retry(t *testing.T, r *rand.Rand, f func() error) {
 	}
 }
 
-// disk has the first byte of each block that is not zeros.
+// disk holds the first byte of each non-zero block.
 type disk map[int64]byte
 
 func (d disk) WriteAt(p []byte, at int64) (int, error) {
@@ -128,8 +128,9 @@ func store(ctx context.Context, s *chunk.Store, id, parent string, k chunk.Key, 
 	return err
 }
 
-// Twenty maps in a chain are deleted in random order, with kills anywhere. No block is lost, and no chunk or row is left over.
-func TestChain(t *testing.T) {
+// Twenty maps in a chain are deleted in random order, with crashes at random steps. No block is lost, and no chunk or
+// row is left over.
+func TestDeletingAChainOfMapsLosesAndLeaksNothing(t *testing.T) {
 	s, w := open(t)
 	ctx, k, seed := t.Context(), chunk.Plain("owner"), testutil.Seed(t, *chainSeed)
 	r := rand.New(rand.NewPCG(seed, 0))
@@ -177,8 +178,8 @@ func TestChain(t *testing.T) {
 	check(t, it.Close(), v.Close())
 }
 
-// Several servers store and delete the same content at once.
-func TestRaces(t *testing.T) {
+// Several nodes store and delete the same content concurrently.
+func TestConcurrentWritesAndDeletesOfTheSameContentAreSafe(t *testing.T) {
 	s, w := open(t)
 	ctx, k := t.Context(), chunk.Plain("owner")
 	var g errgroup.Group
@@ -208,7 +209,7 @@ func TestDamageIsNeverServed(t *testing.T) {
 		for what, body := range map[string][]byte{"another chunk": w.objects[names[1]], "cut off": own[:len(own)-1], "empty": {}, "missing": nil} {
 			w.objects[names[0]] = body
 			if err := s.Export(t.Context(), "a", k, disk{}); !errors.Is(err, chunk.ErrDamaged) {
-				t.Errorf("%s: %v", what, err)
+				t.Errorf("%s: Export returned %v, want ErrDamaged", what, err)
 			}
 		}
 	}

@@ -21,8 +21,8 @@ type Key struct {
 	encrypted bool
 }
 
-// Plain returns the key for the unencrypted maps of an owner. Owners share no chunks, so none can tell from the time of
-// a write what another one has stored.
+// Plain returns the key for the unencrypted maps of an owner. Owners share no chunks, so no owner can learn from the
+// duration of a write what another owner has stored.
 func Plain(owner string) Key { return Key{secret: sha256.Sum256([]byte(owner))} }
 
 // Encrypted returns the key for maps that are encrypted with a secret.
@@ -31,7 +31,7 @@ func Encrypted(secret [32]byte) Key { return Key{secret: secret, encrypted: true
 // String returns asterisks.
 func (Key) String() string { return "***" }
 
-// What a secret is used for.
+// The purposes for which keys are derived from a secret.
 const (
 	forHash byte = iota
 	forCipher

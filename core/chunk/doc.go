@@ -4,7 +4,7 @@
 // # Guarantees
 //
 //   - A block that [Store.Write] has accepted is durable. A sealed map never changes.
-//   - Blocks of zeros take no room.
+//   - Blocks of zeros take no space.
 //   - Maps do not depend on one another: they can be deleted in any order. After [Store.Delete] and [Store.Collect],
 //     exactly the chunks that another map needs are left.
 //   - A block is compared with its hash before it is returned. Damage is [ErrDamaged].
@@ -14,8 +14,8 @@
 //
 // # Rows
 //
-// A map is cut into pages of 256 blocks. Maps share pages, and pages share chunks; both are counted. So a map that
-// differs little from its parent costs one small row for each 128 MiB, and the pages that differ.
+// A map is divided into pages of 256 blocks. Maps share pages, and pages share chunks; both have reference counts. So a
+// map that differs little from its parent costs one small row for each 128 MiB, and the pages that differ.
 //
 //	chunk.h<map>           the state of a map: open, sealed or deleting
 //	chunk.m<map>/<number>  the id of a page

@@ -40,7 +40,7 @@ func (s *Store) Read(ctx context.Context, id string, k Key, index int64) ([]byte
 				t.set(damageRow(h), object)
 			}
 		})
-		if errors.Is(recorded, ErrNoMap) { // deleted meanwhile, which is no damage
+		if errors.Is(recorded, ErrNoMap) { // deleted concurrently, which is not damage
 			return nil, recorded
 		}
 		err = errors.Join(err, recorded)
@@ -48,7 +48,7 @@ func (s *Store) Read(ctx context.Context, id string, k Key, index int64) ([]byte
 	return nil, fmt.Errorf("block %d of %s: %w", index, id, err)
 }
 
-// load returns the verified block in an object. If that is missing or wrong, the error is ErrDamaged.
+// load returns the verified block in an object. If the object is missing or corrupt, the error is ErrDamaged.
 func (s *Store) load(ctx context.Context, k Key, h Hash, object string) ([]byte, error) {
 	body, err := s.download(ctx, object)
 	if err == nil {
@@ -77,8 +77,8 @@ type Change struct {
 	First, Second Hash
 }
 
-// Diff yields the blocks from an index on in which two sealed maps of the same key differ, in ascending order. An empty id
-// stands for a map of zeros. It ends after an error.
+// Diff yields the blocks in which two sealed maps of the same key differ, in ascending order, starting at an index. An
+// empty id stands for a map of zeros. The sequence ends after an error.
 func (s *Store) Diff(ctx context.Context, first, second string, from int64) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) {
 		for n := from / pageBlocks; n != math.MaxInt64; {
@@ -110,7 +110,7 @@ func (s *Store) Diff(ctx context.Context, first, second string, from int64) iter
 	}
 }
 
-// each calls f with the blocks of a sealed map that are not zeros, some at a time.
+// each calls f with the non-zero blocks of a sealed map, several at a time.
 func (s *Store) each(ctx context.Context, id string, k Key, f func([]Block) error) error {
 	var batch []Block
 	flush := func() error {
@@ -141,7 +141,7 @@ func (s *Store) each(ctx context.Context, id string, k Key, f func([]Block) erro
 	return flush()
 }
 
-// Export writes a sealed map to a disk of zeros.
+// Export writes a sealed map to a disk that contains only zeros.
 func (s *Store) Export(ctx context.Context, id string, k Key, disk io.WriterAt) error {
 	return s.each(ctx, id, k, func(batch []Block) error {
 		for _, b := range batch {

@@ -11,7 +11,7 @@ type Reader struct {
 	id     string
 	key    Key
 	size   int64
-	recent [8]Block // by index: small reads come close to one another
+	recent [8]Block // by index; small reads tend to be close to one another
 }
 
 // NewReader returns a Reader for a disk of size bytes.
@@ -40,7 +40,7 @@ func (r *Reader) Read(ctx context.Context, p []byte, offset int64) error {
 	return nil
 }
 
-// Blocks yields the indexes of the blocks that are not zeros, from an index on. It ends after an error.
+// Blocks yields the indexes of the non-zero blocks, starting at an index. The sequence ends after an error.
 func (r *Reader) Blocks(ctx context.Context, from int64) iter.Seq2[int64, error] {
 	return func(yield func(int64, error) bool) {
 		for c, err := range r.store.Diff(ctx, "", r.id, from) {

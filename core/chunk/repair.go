@@ -7,7 +7,7 @@ import (
 	"math"
 )
 
-// verify reads the chunks that have some of the content already. It returns the objects of those that are damaged.
+// verify reads the existing chunks that hold some of the content. It returns the objects of the damaged chunks.
 func (s *Store) verify(ctx context.Context, k Key, content map[Hash][]byte) (map[Hash]string, error) {
 	objects := map[Hash]string{}
 	err := s.view(ctx, func(t *tx) {

@@ -92,10 +92,11 @@ func (t *tx) require(id, state string) {
 	}
 }
 
-// counted returns the value of a counted row.
+// counted returns the value of a row with a reference count.
 func counted(n int64, rest string) string { return string(kv.EncodeCounter(n)) + rest }
 
-// count adds delta to a counted row, and deletes the row at zero. It returns the new count and the rest of the value.
+// count adds delta to the reference count of a row, and deletes the row at zero. It returns the new count and the rest
+// of the value.
 func (t *tx) count(row string, delta int64) (n int64, rest string) {
 	const width = 8
 	value := t.get(row)
@@ -115,7 +116,7 @@ func (t *tx) count(row string, delta int64) (n int64, rest string) {
 	return n, rest
 }
 
-// countChunks adds delta to the counts of chunks. The object of a chunk that nothing needs becomes garbage.
+// countChunks adds delta to the reference counts of chunks. The object of an unreferenced chunk becomes garbage.
 func (t *tx) countChunks(delta int64, hashes ...Hash) {
 	for _, h := range hashes {
 		if h == (Hash{}) {
@@ -136,7 +137,8 @@ func (t *tx) object(h Hash) string {
 // noMap is the value of a row of garbage that is not being uploaded.
 const noMap = "/"
 
-// A page is stored as entries of a block's place in the page, one byte, and its hash.
+// A page is stored as a list of entries. Each has the position of a block in the page, as one byte, and the block's
+// hash.
 const entrySize = 1 + len(Hash{})
 
 // page reads a page. An empty id stands for a page of zeros.
@@ -156,8 +158,9 @@ func (t *tx) page(id string) *page {
 	return p
 }
 
-// replacePage makes p the page in a row of a map. It counts the chunks that p gains, and returns those that lose a
-// reference. The caller counts these last, since a chunk may move from one page to another.
+// replacePage stores p as the page in a row of a map. It adds references to the chunks that p gains, and returns the
+// chunks that lose a reference. The caller subtracts those references last, since a chunk may move from one page to
+// another.
 func (t *tx) replacePage(row string, p *page) (released []Hash) {
 	id := t.get(row)
 	old := t.page(id)
@@ -168,7 +171,7 @@ func (t *tx) replacePage(row string, p *page) (released []Hash) {
 		if n, _ := t.count(rowPageRefs+id, -1); n == 0 {
 			t.set(rowPage+id, "")
 		} else {
-			old = new(page) // it keeps its references, for the other maps
+			old = new(page) // the old page keeps its references, because other maps use it
 		}
 	}
 	var value []byte

@@ -16,9 +16,9 @@ import (
 )
 
 var (
-	// ErrNoMap means that a map does not exist, is sealed and was to be written, or is open and was to be read.
+	// ErrNoMap means that a map does not exist, or that a write found it sealed, or that a read found it open.
 	ErrNoMap = errors.New("chunk: no such map")
-	// ErrSealed means that a map which was to be created is complete already.
+	// ErrSealed means that the map to be created already exists and is sealed.
 	ErrSealed = errors.New("chunk: the map is sealed")
 	// ErrDamaged means that a chunk or a page is missing or is not what was stored.
 	ErrDamaged = errors.New("chunk: damaged")
@@ -38,7 +38,7 @@ const (
 	objectPrefix = "chunks/"
 	// parallel is how many objects one call reads, writes or deletes at a time.
 	parallel = 4
-	// rowsAtOnce is how many small rows, and pagesAtOnce how many pages, one transaction goes through.
+	// rowsAtOnce is how many small rows, and pagesAtOnce how many pages, one transaction processes.
 	rowsAtOnce  = 1024
 	pagesAtOnce = 16
 )
@@ -49,7 +49,7 @@ type Store struct {
 	objects Objects
 	encoder *zstd.Encoder
 	decoder *zstd.Decoder
-	mu      sync.Mutex // only spares the writers of this process conflicts with one another
+	mu      sync.Mutex // only avoids commit conflicts between the writers of this process
 }
 
 // New returns a Store with rows in the control shard.
@@ -65,8 +65,9 @@ func New(store kv.Store, objects Objects) (*Store, error) {
 	return &Store{kv: store, objects: objects, encoder: encoder, decoder: decoder}, nil
 }
 
-// Create makes an open map with the blocks of the sealed map parent, or with zeros if parent is empty. The new map has the
-// key of its parent. An open map of that id is kept, so a writer that repeats all its calls uploads only what is missing.
+// Create creates an open map with the blocks of the sealed map parent, or with zeros if parent is empty. The new map
+// has the key of its parent. An existing open map with that id is kept, so a writer that repeats all its calls uploads
+// only what is missing.
 func (s *Store) Create(ctx context.Context, id, parent string) error {
 	state := ""
 	err := s.update(ctx, func(t *tx) {
@@ -107,7 +108,7 @@ func (s *Store) Create(ctx context.Context, id, parent string) error {
 	}
 }
 
-// Seal ends the writing of a map, so that it can be read. It returns the bytes in blocks that are not zeros.
+// Seal ends the writing of a map, so that it can be read. It returns the total size of the non-zero blocks in bytes.
 func (s *Store) Seal(ctx context.Context, id string) (size int64, err error) {
 	err = s.update(ctx, func(t *tx) {
 		if t.get(rowHead+id) != sealed {
@@ -132,7 +133,7 @@ func (s *Store) Delete(ctx context.Context, id string) error {
 	for first, gone := true, false; !gone; first = false {
 		err := s.update(ctx, func(t *tx) {
 			state := t.get(rowHead + id)
-			if gone = state == "" || state != deleting && !first; gone { // the latter: deleted and made again by others
+			if gone = state == "" || state != deleting && !first; gone { // in the second case, another caller has deleted the map and created it again
 				return
 			}
 			if state != deleting { // in a commit of its own, after which no page is added
@@ -154,7 +155,7 @@ func (s *Store) Delete(ctx context.Context, id string) error {
 	return nil
 }
 
-// Maps returns the ids of all maps, also of those whose deletion was interrupted.
+// Maps returns the ids of all maps, including those whose deletion was interrupted.
 func (s *Store) Maps(ctx context.Context) (all []string, err error) {
 	err = s.view(ctx, func(t *tx) {
 		for _, row := range t.list(rowHead, "", math.MaxInt) {

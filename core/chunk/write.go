@@ -24,17 +24,17 @@ type Block struct {
 // writeAtOnce is how many blocks Import and Copy keep in memory and write with one commit.
 const writeAtOnce = 32
 
-// errReleased means that a chunk or an object went away between the look for it and the commit.
+// errReleased means that a chunk or an object was deleted between its lookup and the commit.
 var errReleased = errors.New("chunk: released during a write")
 
 // maxUploads is how often Write uploads its blocks if their chunks are released meanwhile.
 const maxUploads = 64
 
-// Write sets blocks of an open map, all or none. It uploads those whose content is not stored yet, or is damaged;
-// that repairs all maps with it.
+// Write sets blocks of an open map atomically. It uploads the blocks whose content is not stored yet or is damaged,
+// which repairs all maps with that content.
 func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (err error) {
 	hashes, content := map[int64]Hash{}, map[Hash][]byte{}
-	for _, b := range slices.Backward(blocks) { // the last one for an index counts
+	for _, b := range slices.Backward(blocks) { // the last block with an index wins
 		if b.Index < 0 || b.Data != nil && len(b.Data) != Size {
 			return fmt.Errorf("chunk: block %d of %d bytes", b.Index, len(b.Data))
 		}
@@ -63,8 +63,8 @@ func (s *Store) Write(ctx context.Context, id string, k Key, blocks ...Block) (e
 	return err
 }
 
-// upload stores the content that no good chunk has, and returns the names of the objects, also after an error. They are
-// recorded as garbage first, so that a crash leaves no object that nothing knows of.
+// upload stores the content that no intact chunk holds, and returns the names of the objects, even after an error. The
+// objects are recorded as garbage first, so that a crash leaves no untracked object.
 func (s *Store) upload(ctx context.Context, id string, k Key, content map[Hash][]byte, damaged map[Hash]string) (objects map[Hash]string, err error) {
 	err = s.update(ctx, func(t *tx) {
 		t.require(id, open)
@@ -93,7 +93,7 @@ func (s *Store) upload(ctx context.Context, id string, k Key, content map[Hash][
 	return objects, g.Wait()
 }
 
-// link makes chunks of uploaded objects and enters blocks into a map.
+// link creates chunks from uploaded objects and enters blocks into a map.
 func (t *tx) link(id string, hashes map[int64]Hash, objects, damaged map[Hash]string) {
 	t.require(id, open)
 	for h, object := range objects {
@@ -130,24 +130,24 @@ func (t *tx) link(id string, hashes map[int64]Hash, objects, damaged map[Hash]st
 	t.countChunks(-1, released...)
 }
 
-// abandon hands the objects of a failed write to the collector, which may have looked for them before they were there.
+// abandon hands the objects of a failed write to the collector, which may have looked for them before they existed.
 func (s *Store) abandon(ctx context.Context, objects map[Hash]string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
 	return s.update(ctx, func(t *tx) {
 		for h, object := range objects {
-			if !strings.HasSuffix(t.get(chunkRow(h)), object) { // a commit of unknown outcome may have taken it
+			if !strings.HasSuffix(t.get(chunkRow(h)), object) { // a commit of unknown outcome may have linked the object
 				t.set(rowGarbage+object, noMap)
 			}
 		}
 	})
 }
 
-// Progress is told now and then how many percent of a task are done. An error ends the task.
+// Progress is called periodically with the percentage of a task that is done. An error ends the task.
 type Progress func(percent int) error
 
-// Import writes blocks of a disk to an open map. blocks yields their indexes, each with whether it has to be read; the
-// others are zeros. It is run twice.
+// Import writes blocks of a disk to an open map. blocks yields their indexes, each with whether the block has to be
+// read; the other blocks are zeros. Import iterates over blocks twice.
 func (s *Store) Import(ctx context.Context, id string, k Key, disk io.ReaderAt, blocks iter.Seq2[int64, bool], progress Progress) error {
 	total, done := 0, 0
 	for range blocks {
@@ -180,7 +180,7 @@ func (s *Store) Import(ctx context.Context, id string, k Key, disk io.ReaderAt, 
 	return nil
 }
 
-// Copy makes an open map with the blocks of the sealed map from. With the same key it moves no data.
+// Copy creates an open map with the blocks of the sealed map from. With the same key it moves no data.
 func (s *Store) Copy(ctx context.Context, id string, k Key, from string, fromKey Key) error {
 	if k == fromKey {
 		return s.Create(ctx, id, from)

@@ -10,8 +10,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// Listings go through the account's instances in the order of their ids, from wherever they are told to, with tags, and
-// never show what was before a change.
+// A listing returns the account's instances with their tags, in the order of their ids, from any starting point. It
+// never shows stale data after a change.
 func TestEachListsInstancesInOrder(t *testing.T) {
 	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx, account := t.Context(), c.who.AccountID
@@ -64,7 +64,7 @@ func TestEachListsInstancesInOrder(t *testing.T) {
 		return true
 	})
 	if err != nil || !slices.Equal(some, []string{all[3], all[1]}) {
-		t.Errorf("%v: %v", some, err)
+		t.Errorf("listing by ids returned %v, error %v; want %v", some, err, []string{all[3], all[1]})
 	}
 	if err := c.Each(ctx, "000000000000", "", func(i *records.Instance, _ tags.Set) bool {
 		t.Errorf("a stranger sees %s", i.ID)
@@ -74,7 +74,7 @@ func TestEachListsInstancesInOrder(t *testing.T) {
 	}
 }
 
-// Of instances that are forgotten nothing stays in memory.
+// Nothing of a forgotten instance stays in memory.
 func TestForgottenInstancesLeaveTheCache(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := open(t, 1000, 1<<20, records.DefaultQuotas())
@@ -108,7 +108,7 @@ func TestForgottenInstancesLeaveTheCache(t *testing.T) {
 	})
 }
 
-// What a listing of 2,000 instances costs, and a page of 100 in their middle.
+// BenchmarkEach measures a listing of 2,000 instances, and a page of 100 from their middle.
 func BenchmarkEach(b *testing.B) {
 	c := open(b, 10_000, 10<<20, records.DefaultQuotas())
 	for range 100 {

@@ -27,7 +27,7 @@ func openHosts(t testing.TB, places int64) *cloud {
 	return c
 }
 
-func TestPlacementGroupsUnderRaces(t *testing.T) {
+func TestPlacementGroupsHoldUnderConcurrentLaunches(t *testing.T) {
 	for _, want := range []struct {
 		group            records.PlacementGroup
 		instances, hosts int
@@ -65,7 +65,8 @@ func TestPlacementGroupsUnderRaces(t *testing.T) {
 	}
 }
 
-// A lease does not end early, and a host is up again only by what it has read with a lease.
+// A host lease does not end early, and a lost host is up again only on the basis of a record that was read under a
+// valid lease.
 func TestHostLeaseDoesNotEndEarly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, ctx := openHosts(t, 1), t.Context()
@@ -92,15 +93,15 @@ func TestHostLeaseDoesNotEndEarly(t *testing.T) {
 		testutil.Must(t, c.services.Hosting.SetHostState(ctx, before, ""))
 		testutil.Must(t, c.services.Hosting.SetHostState(ctx, expired, ""))
 		if h := get(); h.State != records.HostLost {
-			t.Fatalf("%+v", h)
+			t.Fatalf("after SetHostState with an expired record the host is %+v, want it lost", h)
 		}
 		if testutil.Must(t, c.services.Hosting.SetHostState(ctx, get(), "")); get().State != records.HostUp {
-			t.Fatalf("%+v", get())
+			t.Fatalf("after SetHostState with the current record the host is %+v, want it up", get())
 		}
 	})
 }
 
-// Whatever owners, operators and late hosts do in whatever order, all capacity is given back in the end.
+// For any order of actions by owners, operators and late hosts, all capacity is released in the end.
 func TestMovesReleaseAllCapacity(t *testing.T) {
 	t.Parallel()
 	c, ctx, random := openHosts(t, 3), t.Context(), rand.New(rand.NewPCG(1, 1))
@@ -118,7 +119,7 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 	moves := 0
 	for range 2000 {
 		i, h := res.Instances[random.IntN(6)], fmt.Sprint("host-", 1+random.IntN(3))
-		// Or else it acts on what it saw before.
+		// Otherwise the host acts on its stale view.
 		if now, err := c.Instance(ctx, account, i.ID); err == nil && random.IntN(4) > 0 {
 			if now.Host != i.Host {
 				moves++
@@ -169,7 +170,7 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 	testutil.Must(t, c.DeletePlacementGroup(ctx, account, "g"))
 }
 
-// BenchmarkSchedule places and commits 5,000 instances, 20 a call, on a store of one machine. No agents run.
+// BenchmarkSchedule places and commits 5,000 instances, 20 per call, on a single-node store. No agents run.
 func BenchmarkSchedule(b *testing.B) {
 	for _, hosts := range []int{1, 20, 21} {
 		b.Run(fmt.Sprint("hosts=", hosts), func(b *testing.B) {

@@ -26,7 +26,7 @@ func (s *Service) Start(ctx context.Context, account string, ids []string) ([]St
 	})
 }
 
-// Stop stops running instances. The guests are asked to shut down; with force, the machines are stopped at once.
+// Stop stops running instances. The guests are asked to shut down; with force, the VMs are stopped at once.
 func (s *Service) Stop(ctx context.Context, account string, ids []string, force bool) ([]StateChange, error) {
 	return s.changeAll(ctx, "compute.Stop", account, ids, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		return i.Stop(tx.Now, force)

@@ -34,8 +34,8 @@ func (w heldWatcher) Next(ctx context.Context) (kv.Event, error) {
 	return ev, err
 }
 
-// behind starts the changes in order, each after the commit of the one before, and returns after the last commit. The
-// network learns of them only a moment later.
+// behind starts the changes in order, each after the commit of the previous change, and returns after the last commit.
+// The network service sees them only a moment later.
 func (c *cloud) behind(t *testing.T, changes ...func() error) {
 	t.Helper()
 	index := func() kv.Index {
@@ -62,7 +62,8 @@ func (c *cloud) behind(t *testing.T, changes ...func() error) {
 	}
 }
 
-// The network in memory follows the store. Whoever sees the state of an instance must see the addresses of that state.
+// The network in memory lags behind the store. A caller that sees the state of an instance must also see the addresses
+// of that state.
 func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
 	c := open(t, 2, 1<<20, records.DefaultQuotas())
 	ctx, account := context.WithoutCancel(t.Context()), c.who.AccountID
@@ -95,7 +96,7 @@ func TestStoppedInstanceHasNoPublicAddress(t *testing.T) {
 	}
 }
 
-// An instance may end before the network in memory knows its interface. The interface must end with it.
+// An instance may be terminated before the network in memory knows its interface. The interface must still be deleted.
 func TestInterfaceEndsWithItsInstance(t *testing.T) {
 	c := open(t, 2, 1<<20, records.DefaultQuotas())
 	ctx, account := context.WithoutCancel(t.Context()), c.who.AccountID

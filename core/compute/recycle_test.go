@@ -12,8 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 )
 
-// The Recycle Bin keeps the bytes of what is deleted for the longest time of its rules, and no longer.
-func TestRetentionEnds(t *testing.T) {
+// The Recycle Bin keeps the data of a deleted resource for the longest retention period among its rules, and no longer.
+func TestRecycleBinKeepsDataForTheLongestRetention(t *testing.T) {
 	c, ctx := open(t, 1000, 1<<20, records.DefaultQuotas()), t.Context()
 	account := c.who.AccountID
 	check := func(all ...error) {

@@ -18,7 +18,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// MaxRun is the maximum number of instances that one call makes, so that they fit into one commit.
+// MaxRun is the maximum number of instances that one call creates, so that they fit into one commit.
 const MaxRun = 1000
 
 // RunInput holds the parameters of RunInstances.

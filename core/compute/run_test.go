@@ -88,8 +88,8 @@ type cloud struct {
 
 const host = "host-1"
 
-// open opens the services on a real store, with one host of some size. Tests keep the store in memory, so that it also
-// works inside a synctest bubble. Benchmarks keep it on disk.
+// open opens the services on a real store, with one host of the given size. Tests keep the store in memory, so that it
+// also works inside a synctest bubble. Benchmarks keep it on disk.
 func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
 	t.Helper()
 	ctx := t.Context()
@@ -157,7 +157,7 @@ func open(t testing.TB, vcpus, mib int64, q records.Quotas) *cloud {
 	return c
 }
 
-// sweep does at once what the controllers that remove things do periodically.
+// sweep runs the periodic cleanup of the controllers immediately.
 func (c *cloud) sweep(ctx context.Context) error {
 	s := c.services
 	return errors.Join(s.Instances.ForgetTerminated(ctx), s.RecycleBin.DeleteExpired(ctx, time.Now()),
@@ -169,9 +169,9 @@ func (c *cloud) input(least, most int) *compute.RunInput {
 		Interfaces: []compute.InterfaceRequest{{}}}
 }
 
-// Many calls at once: the host is filled to the last place and never beyond, each instance has an address of its own,
-// and what ends makes room again.
-func TestRacesForTheLastPlace(t *testing.T) {
+// Concurrent launches fill the host exactly to its capacity, each instance gets its own address, and terminations free
+// the capacity again.
+func TestConcurrentLaunchesNeverExceedCapacity(t *testing.T) {
 	const places = 20
 	c := open(t, 2*places, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
@@ -225,13 +225,13 @@ func TestRacesForTheLastPlace(t *testing.T) {
 	}
 }
 
-// A stopped instance gives its processors back, and gets them again only if they are free.
+// A stopped instance releases its vCPUs, and can start again only if enough are free.
 func TestStoppedInstancesReleaseCapacity(t *testing.T) {
 	c := open(t, 2, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
 	res, err := c.Run(ctx, c.who, c.input(1, 5))
 	if err != nil || len(res.Instances) != 1 {
-		t.Fatalf("%v: %+v", err, res)
+		t.Fatalf("Run of 1 to 5 instances: error %v, result %+v; want 1 instance", err, res)
 	}
 	first := res.Instances[0]
 	see := func(id string, s records.ObservationKind) {
@@ -265,7 +265,7 @@ func TestStoppedInstancesReleaseCapacity(t *testing.T) {
 	}
 }
 
-// A call that is made again with its token gets what the first one made, however many at once.
+// Calls that repeat a client token, even concurrently, get the result of the first call.
 func TestClientTokenLaunchesOnce(t *testing.T) {
 	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	tok := idempotency.Token{Account: c.who.AccountID, Action: "RunInstances", Token: "once", Hash: [32]byte{1},
@@ -289,11 +289,11 @@ func TestClientTokenLaunchesOnce(t *testing.T) {
 	}
 	work.Wait()
 	if all, err := c.Instances(t.Context(), c.who.AccountID); len(seen) != 1 || len(all) != 2 || err != nil {
-		t.Errorf("%d answers, %d instances: %v", len(seen), len(all), err)
+		t.Errorf("repeated launches with one token gave %d distinct results and %d instances, error %v; want 1 result and 2 instances", len(seen), len(all), err)
 	}
 }
 
-// The bytes of a deregistered image stay as long as an instance may need them.
+// The data of a deregistered image stays as long as an instance may need it.
 func TestDeregisteredImagesServeTheirInstances(t *testing.T) {
 	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()

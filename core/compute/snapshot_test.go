@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/compute/snapshot"
 )
 
-// A deleted snapshot keeps its chunks for a volume that is being made of it, and no longer.
+// A deleted snapshot keeps its chunks while a volume is being filled from it, and no longer.
 func TestChunksStayUntilTheVolumeIsFilled(t *testing.T) {
 	c, ctx := open(t, 1000, 1<<20, records.DefaultQuotas()), t.Context()
 	before := c.objects.len()
@@ -48,8 +48,8 @@ func TestChunksStayUntilTheVolumeIsFilled(t *testing.T) {
 	}
 }
 
-// An image may have a snapshot twice, and an instance with several volumes of snapshots ends.
-func TestSeveralVolumesOfSnapshots(t *testing.T) {
+// An image may use one snapshot twice, and an instance with several volumes from snapshots can be terminated.
+func TestInstanceWithSeveralSnapshotVolumesTerminates(t *testing.T) {
 	c, ctx := open(t, 1000, 1<<20, records.DefaultQuotas()), t.Context()
 	p, err := c.services.Snapshots.StartSnapshot(ctx, c.who, &snapshot.StartInput{SizeGiB: 1, Timeout: 10})
 	if err != nil {

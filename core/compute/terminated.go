@@ -50,7 +50,7 @@ func (s *Service) ForgetTerminated(ctx context.Context) error {
 }
 
 func forget(b *kv.Batch, row []byte, account, id string) {
-	b.IfExists(row) // if two servers reap at once, only one removes the row
+	b.IfExists(row) // if two nodes reap at once, only one removes the row
 	b.Delete(row)
 	b.Delete(records.InstanceRow(account, id))
 	tags.Delete(b, account, id)

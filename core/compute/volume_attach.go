@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/iam"
 )
 
-// maxHotPlugged is how many volumes any instance takes while it runs: its machine has that many spare ports.
+// maxHotPlugged is how many volumes can be attached to any instance while it runs: its VM has that many spare ports.
 const maxHotPlugged = 8
 
 // maxAttachments is how many instances can have a Multi-Attach volume, as on EC2.

@@ -28,7 +28,7 @@ type DiskRequest struct {
 	Source *records.Snapshot // set by ResolveDisk
 }
 
-// MaxDisks is the maximum number of volumes of an instance: a machine has no more device names.
+// MaxDisks is the maximum number of volumes of an instance: a VM has no more device names.
 const MaxDisks = 26
 
 // volumeType holds the limits of an EBS volume type, from EC2's documentation of EbsBlockDevice.

@@ -10,9 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// A volume has its files on its Host, and may have a copy on a MirrorHost: its mirror, or the host that it moves to.
-// Host changes only by PromoteMirror, and only while the copy is InSync. A host that is neither any more gets a row
-// that tells it to remove its files.
+// A volume has its files on its Host, and may have a mirror on a MirrorHost, either permanently or because it is moving
+// there. Host changes only by PromoteMirror, and only while the mirror is InSync. A host that no longer has either role
+// gets a row that tells it to remove its files.
 
 // MirrorTag is the tag that says whether a volume is mirrored: true or false. Without it, Settings.Mirror decides.
 const MirrorTag = "aureole:mirror"
@@ -58,7 +58,7 @@ func (s *Service) ApplyMirrorTag(
 					records.Unsupportedf("A mirror cannot be removed. Make another volume from a snapshot of '%s'.", id)
 			case d.State() != "available" || d.MirrorHost != "" || d.Modifying(),
 				d.LayerState() != records.LayersIdle, d.FillState() != records.FillNone:
-				// Whoever has its files open would write past the mirror.
+				// A VM that has the volume's files open would bypass the mirror with its writes.
 				return false, errs.New(errs.Conflict, records.WrongState,
 					"The volume '%s' must be detached and idle to get a mirror.", id).On(id)
 			}

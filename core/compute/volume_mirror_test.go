@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// mirrorRoot reports what a host does for the copy of an instance's root volume.
+// mirrorRoot makes the reports that a host makes for the mirror of an instance's root volume.
 func (c *cloud) mirrorRoot(t *testing.T, i *records.Instance) *records.Volume {
 	t.Helper()
 	v, err := c.Volume(t.Context(), i.Account, i.Disks[0].Volume)
@@ -24,7 +24,7 @@ func (c *cloud) mirrorRoot(t *testing.T, i *records.Instance) *records.Volume {
 	return v
 }
 
-// Either the host of a volume goes on alone or its mirror takes over, never both.
+// Either the host of a volume continues without the mirror or the mirror takes over, never both.
 func TestMirrorIsEitherStaleOrPromoted(t *testing.T) {
 	c, ctx := openHosts(t, 3), t.Context()
 	account := c.who.AccountID
@@ -38,7 +38,7 @@ func TestMirrorIsEitherStaleOrPromoted(t *testing.T) {
 	}
 	refused := func(what string, err error) {
 		if errs.ReasonOf(err) != records.WrongState {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: got %v, want %s", what, err, records.WrongState)
 		}
 	}
 	if v := launch(tags.Set{{Key: compute.MirrorTag, Value: "false"}}); v.MirrorHost != "" {
@@ -110,7 +110,7 @@ func TestStartOnDeadHostMovesToTheMirror(t *testing.T) {
 		testutil.Must(t, err)
 		for end := time.Now().Add(time.Minute); i.Host != second; time.Sleep(50 * time.Millisecond) {
 			if i, err = c.Instance(ctx, i.Account, i.ID); err != nil || time.Now().After(end) {
-				t.Fatalf("%+v, %v", i, err)
+				t.Fatalf("the instance is %+v, error %v; want it on host %s", i, err, second)
 			}
 		}
 	})

@@ -11,7 +11,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// withDisk asks for an instance with a volume beside the root volume.
+// withDisk returns a request for an instance with one volume besides the root volume.
 func (c *cloud) withDisk(stays bool) *compute.RunInput {
 	in := c.input(1, 1)
 	size, goes := 5, !stays
@@ -31,7 +31,7 @@ func (c *cloud) end(t *testing.T, i *records.Instance) {
 	}
 }
 
-// volumes are those of the account by their ids.
+// volumes returns the account's volumes by id.
 func (c *cloud) volumes(t *testing.T) map[string]compute.VolumeDescription {
 	t.Helper()
 	list, err := c.Volumes(t.Context(), c.who.AccountID)
@@ -45,7 +45,7 @@ func (c *cloud) volumes(t *testing.T) map[string]compute.VolumeDescription {
 	return all
 }
 
-// A volume that outlives its instance keeps its tags and its place in the quota, until the host has removed it.
+// A volume that outlives its instance keeps its tags and counts against the quota until the host has removed it.
 func TestVolumesOutliveTheirInstance(t *testing.T) {
 	q := records.DefaultQuotas()
 	q.Volumes = 3
@@ -59,7 +59,7 @@ func TestVolumesOutliveTheirInstance(t *testing.T) {
 	root, data := i.Disks[0].Volume, i.Disks[1].Volume
 	if all := c.volumes(t); len(all) != 2 || all[root].Instance != i.ID || all[data].Disks[i.ID].Device != "/dev/sdf" ||
 		all[data].SizeGiB != 5 || all[data].Host != host {
-		t.Fatalf("%+v", all)
+		t.Fatalf("the volumes are %+v, want the root volume and 5 GiB at /dev/sdf on the host of the instance", all)
 	}
 	if _, err := c.Run(ctx, c.who, c.withDisk(false)); errs.ReasonOf(err) != records.VolumeLimit {
 		t.Errorf("beyond the quota: %v", err)
@@ -78,9 +78,9 @@ func TestVolumesOutliveTheirInstance(t *testing.T) {
 	if err := c.DeleteVolume(ctx, i.Account, data); errs.ReasonOf(err) != records.VolumeNotFound {
 		t.Errorf("deleting it again: %v", err)
 	}
-	doomed, err := c.services.Hosting.VolumesWithWork(ctx, host)
-	if err != nil || len(doomed) != 1 || doomed[0] != data || !c.volumes(t)[data].Deleting {
-		t.Fatalf("the host is to remove %v, %v", doomed, err)
+	deleting, err := c.services.Hosting.VolumesWithWork(ctx, host)
+	if err != nil || len(deleting) != 1 || deleting[0] != data || !c.volumes(t)[data].Deleting {
+		t.Fatalf("the host is to remove %v, %v", deleting, err)
 	}
 	for range 2 { // a report may come twice
 		if err := c.services.Hosting.VolumeDeleted(ctx, host, data); err != nil {
@@ -101,7 +101,7 @@ func TestVolumesOutliveTheirInstance(t *testing.T) {
 	}
 }
 
-// The bytes of a deregistered image stay as long as a root volume lies on them, with or without an instance.
+// The data of a deregistered image stays as long as it backs a root volume, with or without an instance.
 func TestVolumesKeepTheirImage(t *testing.T) {
 	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()
@@ -131,7 +131,7 @@ func TestVolumesKeepTheirImage(t *testing.T) {
 	}
 }
 
-// Instances of a store that knows no volumes get them when it is opened.
+// Instances in a store that predates volumes get volumes when the store is opened.
 func TestDisksBecomeVolumes(t *testing.T) {
 	c := open(t, 1000, 1<<20, records.DefaultQuotas())
 	ctx := t.Context()

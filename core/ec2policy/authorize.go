@@ -1,9 +1,9 @@
-// Package ec2policy puts actions on EC2's resources to IAM. It knows the ARNs and the condition keys of the resources,
-// as AWS's Service Authorization Reference defines them.
+// Package ec2policy authorizes actions on EC2's resources with IAM. It knows the ARNs and the condition keys of the
+// resources, as AWS's Service Authorization Reference defines them.
 //
 // # Guarantees
 //
-//   - An action is allowed only if it is allowed on each of its resources alone.
+//   - An action is allowed only if it is allowed on each of its resources separately.
 //   - If the store fails while condition keys are read, the action is refused. Without the keys a Deny might not match.
 //   - A resource that does not exist, or belongs to another account, has no keys and causes no error. So a caller
 //     without permission does not learn what exists.
@@ -134,7 +134,7 @@ func (a *Authorizer) Authorize(ctx context.Context, c Caller, action string, res
 	}
 	for _, r := range resources {
 		arn, keys := a.policyARN(c.AccountID, r.Type, r.ID), a.keysOf(c, r.Keys, r.RequestTags)
-		// Each account that the request shares the resource with is decided alone.
+		// Each account that the request shares the resource with is authorized separately.
 		const sharedWith = "ec2:add/userid"
 		for accounts := keys[sharedWith]; len(accounts) > 1; accounts = keys[sharedWith] {
 			keys[sharedWith] = accounts[:1]

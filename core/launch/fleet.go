@@ -66,7 +66,7 @@ type Attempt struct {
 	Err error
 }
 
-// Fleet is what RunFleet has done.
+// Fleet is the result of RunFleet.
 type Fleet struct {
 	ID       string
 	Attempts []Attempt

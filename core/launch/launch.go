@@ -61,7 +61,7 @@ type Launch struct {
 	listsInterfaces bool
 }
 
-// Result is what a launch has made.
+// Result holds the resources that a launch has created.
 type Result struct {
 	*compute.Reservation
 	InstanceTags tags.Set

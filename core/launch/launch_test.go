@@ -35,7 +35,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local"
 )
 
-// TestRules runs the files in testdata; the flag -rewrite updates their expected output. Parameters are written as
+// TestLaunchesFollowTheRulesInTestdata runs the files in testdata; the flag -rewrite updates their expected output. Parameters are written as
 // NAME=VALUE, and the IDs of resources as @NAME. The commands are:
 //
 //	template name=NAME    creates a template with the parameters of the input, or adds a version to it
@@ -44,7 +44,7 @@ import (
 //	resources [type=T]    prints the resources that a launch is authorized on; with a type, their condition keys
 //	run [token=T]         launches one instance
 //	fleet template=NAME target=N  launches a fleet; each line of the input holds one set of overrides
-func TestRules(t *testing.T) {
+func TestLaunchesFollowTheRulesInTestdata(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		r := newRegion(t)
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {

@@ -26,7 +26,7 @@ func (s *Service) ACLAssociations(acl string) []*Subnet {
 	return s.mu.state.subnets.pick(s.mu.state.withACL.ids(acl))
 }
 
-// CreateACL makes an ACL without entries, which therefore denies all traffic.
+// CreateACL creates an ACL without entries, which therefore denies all traffic.
 func (s *Service) CreateACL(ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token) (*ACL, error) {
 	id, err := s.createIdempotent(ctx, "network.CreateACL", account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()

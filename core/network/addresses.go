@@ -23,11 +23,11 @@ func reserved(p netip.Prefix, a netip.Addr) bool {
 	return off < reservedLow || off >= 1<<(32-p.Bits())-reservedHigh
 }
 
-// picker chooses free addresses. It goes round a range in steps of one odd length, which reach every address once. So
-// requests that are not committed yet get different addresses, and need not be tried again. With random choice, one in seven
-// concurrent launches of 20 instances met another. It is safe for concurrent use.
+// picker chooses free addresses. It cycles through a range with a fixed odd stride, which reaches every address once.
+// So requests that are not committed yet get different addresses, and need no retry. With random choice, one in seven
+// concurrent launches of 20 instances conflicted with another. It is safe for concurrent use.
 type picker struct {
-	step uint32 // chosen at random, so that the members of a cluster seldom meet
+	step uint32 // chosen at random, so that the nodes of a cluster seldom conflict
 	last atomic.Uint32
 }
 
@@ -41,7 +41,7 @@ func newPicker() *picker {
 func (p *picker) pick(r netip.Prefix, low, high int, taken func(netip.Addr) bool) (netip.Addr, bool) {
 	size := uint32(1) << (32 - r.Bits())
 	for try := range 2 * size {
-		n := try - size // others may have taken the steps that led to free addresses, so the second round tries all
+		n := try - size // concurrent callers may have used the steps that led to free addresses, so the second round tries every address
 		if try < size {
 			n = p.last.Add(p.step) % size
 		}

@@ -7,7 +7,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// crowd makes n interfaces of one group and returns their ids.
+// crowd creates n interfaces in one group and returns their ids.
 func crowd(b *testing.B, s *Service, n int) []string {
 	b.Helper()
 	var all []string
@@ -26,7 +26,7 @@ func crowd(b *testing.B, s *Service, n int) []string {
 	return all
 }
 
-// BenchmarkDesired is what a change costs a host with 2,000 interfaces before it knows what to do.
+// BenchmarkDesired measures how long a host with 2,000 interfaces takes to compute its desired state after a change.
 func BenchmarkDesired(b *testing.B) {
 	s := open(b)
 	all := crowd(b, s, 2000)
@@ -35,7 +35,7 @@ func BenchmarkDesired(b *testing.B) {
 	}
 }
 
-// BenchmarkCreateInterface is the network's share of a launch among 2,000 interfaces, commit included.
+// BenchmarkCreateInterface measures the network's part of a launch, including the commit, among 2,000 interfaces.
 func BenchmarkCreateInterface(b *testing.B) {
 	s := open(b)
 	crowd(b, s, 2000)

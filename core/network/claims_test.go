@@ -17,7 +17,8 @@ func openSmallPool(t *testing.T) *Service {
 	return openWith(t, c)
 }
 
-// claim lets a host ask for the network of an interface's instance, and returns the public address that the host gets.
+// claim requests, for a host, the network of an interface's instance, and returns the public address that the host
+// gets.
 func claim(t *testing.T, s *Service, host string, nic *Interface) netip.Addr {
 	t.Helper()
 	d, err := s.DesiredFor(t.Context(), host, slices.Values([]string{nic.Attachment.Instance}))

@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-func TestDefaultVPC(t *testing.T) {
+func TestAccountGetsADefaultVPC(t *testing.T) {
 	s := open(t)
 	vpc := s.DefaultVPC(alice)
 	if vpc == nil || vpc.CIDRs[0].CIDR.String() != "172.31.0.0/16" || !vpc.Default || !vpc.DNSHostnames || !vpc.DNSSupport {
@@ -36,8 +36,8 @@ func TestDefaultVPC(t *testing.T) {
 	audit(t, s)
 }
 
-// TestDefaultVPCRace: many first calls of an account, by two services on one store, make one default VPC.
-func TestDefaultVPCRace(t *testing.T) {
+// Concurrent first requests of an account, to two services on one store, create exactly one default VPC.
+func TestConcurrentFirstRequestsCreateOneDefaultVPC(t *testing.T) {
 	st := openStore(t, vfs.NewMem())
 	a, b := openWith(t, config(st)), openWith(t, config(st))
 	var wg sync.WaitGroup
@@ -85,7 +85,7 @@ func TestDefaultVPCIsDeletedAndCreatedAgain(t *testing.T) {
 	}
 	testutil.Must(t, s.DeleteVPC(ctx, alice, vpc.ID))
 	audit(t, s)
-	testutil.Must(t, s.Ensure(ctx, alice)) // does not bring it back
+	testutil.Must(t, s.Ensure(ctx, alice)) // does not create the default VPC again
 	if s.DefaultVPC(alice) != nil {
 		t.Fatal("the deleted default VPC is back")
 	}
@@ -96,13 +96,13 @@ func TestDefaultVPCIsDeletedAndCreatedAgain(t *testing.T) {
 	again, err := s.CreateDefaultVPC(ctx, alice)
 	testutil.Must(t, err)
 	if again.ID == vpc.ID || len(s.Subnets(alice)) != 2 {
-		t.Errorf("made anew: %+v", again)
+		t.Errorf("the default VPC that was created again is %+v, want a new id and 2 subnets", again)
 	}
 	audit(t, s)
 }
 
-// TestRestart: another service on the same store sees the same.
-func TestRestart(t *testing.T) {
+// A second service on the same store sees the same state.
+func TestStateSurvivesARestart(t *testing.T) {
 	fs := vfs.NewMem()
 	st := openStore(t, fs)
 	s := openWith(t, config(st))

@@ -11,7 +11,7 @@ import (
 // defaultCIDR returns the range of every default VPC. Its subnets are /20, one per zone.
 func defaultCIDR() netip.Prefix { return netip.MustParsePrefix("172.31.0.0/16") }
 
-// Ensure makes the default VPC of an account, with its subnets and gateway, unless the account has had one before. In that
+// Ensure creates the default VPC of an account, with its subnets and gateway, unless the account has had one before. In that
 // case it reads only memory, so every request of an account may call it first.
 func (s *Service) Ensure(ctx context.Context, account string) error {
 	s.mu.RLock()
@@ -27,11 +27,11 @@ func (s *Service) Ensure(ctx context.Context, account string) error {
 		if tx.state().defaults.get(account) != nil {
 			return nil // another request made it
 		}
-		return tx.makeDefaultVPC()
+		return tx.createDefaultVPCRows()
 	})
 }
 
-// CreateDefaultVPC makes a new default VPC after the old one was deleted.
+// CreateDefaultVPC creates a new default VPC after the old one was deleted.
 func (s *Service) CreateDefaultVPC(ctx context.Context, account string) (*VPC, error) {
 	var id string
 	err := s.change(ctx, "network.CreateDefaultVPC", account, func(tx *Tx) error {
@@ -39,7 +39,7 @@ func (s *Service) CreateDefaultVPC(ctx context.Context, account string) (*VPC, e
 		if d.VPC != "" {
 			return errs.New(errs.Exists, DefaultVPCExists, "A Default VPC already exists for this account in this region.").On(d.VPC)
 		}
-		err := tx.makeDefaultVPC()
+		err := tx.createDefaultVPCRows()
 		id = peek(tx, tx.state().defaults, account).VPC
 		return err
 	})
@@ -49,18 +49,18 @@ func (s *Service) CreateDefaultVPC(ctx context.Context, account string) (*VPC, e
 	return s.VPC(id), nil
 }
 
-// makeDefaultVPC makes the default VPC with its subnets, internet gateway and route, and records that it exists.
-func (tx *Tx) makeDefaultVPC() error {
+// createDefaultVPCRows creates the default VPC with its subnets, internet gateway and route, and records that it exists.
+func (tx *Tx) createDefaultVPCRows() error {
 	st := tx.state()
-	vpc, err := tx.makeVPC(VPCSpec{CIDR: defaultCIDR()}, true)
+	vpc, err := tx.createVPCRows(VPCSpec{CIDR: defaultCIDR()}, true)
 	if err != nil {
 		return err
 	}
 	for i, z := range tx.s.conf.Zones {
 		cidr := netip.PrefixFrom(nth(defaultCIDR(), i<<12), 20)
-		tx.makeSubnet(vpc, z.Name, cidr, true)
+		tx.createSubnetRows(vpc, z.Name, cidr, true)
 	}
-	gw := tx.makeGateway()
+	gw := tx.createGatewayRows()
 	gw.VPC = vpc.ID
 	tx.use(vpc.ID, 1)
 	table := *peek(tx, st.tables, vpc.MainTable)
@@ -77,9 +77,9 @@ func (tx *Tx) makeDefaultVPC() error {
 
 func anywhere4() netip.Prefix { return netip.PrefixFrom(netip.IPv4Unspecified(), 0) }
 
-// makeVPC makes a VPC with what every VPC has: a main route table, a default ACL, a default security group and the
+// createVPCRows creates a VPC with what every VPC has: a main route table, a default ACL, a default security group and the
 // account's default DHCP options.
-func (tx *Tx) makeVPC(spec VPCSpec, isDefault bool) (*VPC, error) {
+func (tx *Tx) createVPCRows(spec VPCSpec, isDefault bool) (*VPC, error) {
 	st := tx.state()
 	if isDefault {
 		tx.count(quotaOf(tx.account, quotaVPCs), 1)
@@ -99,7 +99,7 @@ func (tx *Tx) makeVPC(spec VPCSpec, isDefault bool) (*VPC, error) {
 	create(tx, st.tables, vpc.MainTable, &RouteTable{ID: vpc.MainTable, Account: tx.account, VPC: vpc.ID, Created: tx.now})
 	create(tx, st.acls, vpc.DefaultACL, &ACL{ID: vpc.DefaultACL, Account: tx.account, VPC: vpc.ID, Default: true, Created: tx.now,
 		Entries: []ACLEntry{allowAll(false), allowAll(true)}})
-	tx.makeGroup(&Group{
+	tx.createGroupRows(&Group{
 		ID: vpc.DefaultGroup, Account: tx.account, VPC: vpc.ID, Name: defaultGroupName, Description: "default VPC security group",
 		Created: tx.now, Rules: []Rule{
 			{ID: ids.New(ids.SecurityGroupRule), Protocol: Any, From: Any, To: Any, Group: vpc.DefaultGroup}, newEgress(),
@@ -112,7 +112,7 @@ func (tx *Tx) makeVPC(spec VPCSpec, isDefault bool) (*VPC, error) {
 	return vpc, nil
 }
 
-// defaultGroupName is the name of the security group that is made with a VPC. No other group may have it.
+// defaultGroupName is the name of the security group that is created with a VPC. No other group may have it.
 const defaultGroupName = "default"
 
 // newEgress returns the rule that every new security group has: it allows all outbound traffic.
@@ -124,7 +124,7 @@ func allowAll(egress bool) ACLEntry {
 	return ACLEntry{Number: 100, Egress: egress, Allow: true, Protocol: Any, CIDR: anywhere4()}
 }
 
-// defaultDHCP returns the account's default DHCP options. It makes them if the account has none.
+// defaultDHCP returns the account's default DHCP options. It creates them if the account has none.
 func (tx *Tx) defaultDHCP() *DHCPOptions {
 	st := tx.state()
 	for _, known := range st.dhcps.of(tx.account) {
@@ -140,8 +140,8 @@ func (tx *Tx) defaultDHCP() *DHCPOptions {
 	return o
 }
 
-// makeSubnet makes a subnet. The caller has validated the arguments.
-func (tx *Tx) makeSubnet(vpc *VPC, zone string, cidr netip.Prefix, isDefault bool) *Subnet {
+// createSubnetRows creates a subnet. The caller has validated the arguments.
+func (tx *Tx) createSubnetRows(vpc *VPC, zone string, cidr netip.Prefix, isDefault bool) *Subnet {
 	sub := &Subnet{
 		ID: ids.New(ids.Subnet), Account: tx.account, VPC: vpc.ID, Zone: zone, CIDR: cidr, DefaultForZone: isDefault,
 		MapPublicIP: isDefault, ACL: vpc.DefaultACL, ACLAssociation: ids.New(ids.NetworkACLAssociation), Created: tx.now,
@@ -153,8 +153,8 @@ func (tx *Tx) makeSubnet(vpc *VPC, zone string, cidr netip.Prefix, isDefault boo
 	return sub
 }
 
-// makeGateway makes an internet gateway.
-func (tx *Tx) makeGateway() *Gateway {
+// createGatewayRows creates an internet gateway.
+func (tx *Tx) createGatewayRows() *Gateway {
 	gw := &Gateway{ID: ids.New(ids.InternetGateway), Account: tx.account, Created: tx.now}
 	tx.count(quotaOf(tx.account, quotaGateways), 1)
 	create(tx, tx.state().gateways, gw.ID, gw)

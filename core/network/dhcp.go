@@ -31,7 +31,7 @@ func (s *Service) DHCPOptionSets(account string) []*DHCPOptions {
 	return s.mu.state.dhcps.of(account)
 }
 
-// CreateDHCPOptions makes a set of DHCP options.
+// CreateDHCPOptions creates a set of DHCP options.
 func (s *Service) CreateDHCPOptions(ctx context.Context, account string, options []DHCPOption, tagged tags.Set) (*DHCPOptions, error) {
 	if len(options) == 0 {
 		return nil, errs.New(errs.Invalid, MissingParameter, "The request must contain the parameter dhcpConfiguration")

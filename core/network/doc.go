@@ -10,7 +10,7 @@
 //   - A public address gets a new owner only after every host that had it has removed it, or was removed from the cluster.
 //   - A request is refused if hosts would refuse its result. Both use the checks of netfw/constraint.
 //   - Nothing can be deleted while it is in use, even if requests race: the same commits count the users of each resource.
-//   - The default VPC (172.31.0.0/16) of an account is made once, on the account's first request.
+//   - The default VPC (172.31.0.0/16) of an account is created once, on the account's first request.
 //   - Reads use only memory. That copy follows the store through a watch, and it includes a change of this Service when
 //     the call returns. The returned records are shared and must not be changed.
 //   - Quotas ([Limits]) are checked before a change, and by its commit if concurrent requests could exceed them.

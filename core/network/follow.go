@@ -71,8 +71,8 @@ func (s *Service) change(ctx context.Context, op, account string, decide func(*T
 	return s.commit(ctx, op, account, nil, decide)
 }
 
-// commit is like change, but does not make the default VPC. It calls prepare, unless that is nil, before each try, without
-// the lock.
+// commit is like change, but does not create the default VPC. It calls prepare, unless that is nil, before each
+// attempt, without the lock.
 func (s *Service) commit(ctx context.Context, op, account string, prepare func() error, decide func(*Tx) error) error {
 	return controlstore.Update(ctx, s.store, op, func(b *kv.Batch) error {
 		if prepare != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv/local/localtest"
 )
 
-// fallsBehind ends its watch at the next event once behind is set. The list that follows loses its view, and the watch after that
-// does not begin.
+// fallsBehind ends its watch at the next event once behind is set. The listing that follows loses its view, and the
+// next watch does not begin.
 type fallsBehind struct {
 	kvtest.Lossy
 	behind  atomic.Bool
@@ -50,7 +50,7 @@ func (w endingWatcher) Next(ctx context.Context) (kv.Event, error) {
 	return e, err
 }
 
-// A host would remove the networks of running guests if it took a list that has failed for a short one.
+// If a failed listing were mistaken for a short one, a host would remove the networks of running guests.
 func TestFailedListKeepsTheNetworks(t *testing.T) {
 	const account = "111111111111"
 	store := &fallsBehind{listed: make(chan struct{})}

@@ -14,7 +14,7 @@ func (s *Service) Gateways(account string) []*Gateway {
 	return s.mu.state.gateways.of(account)
 }
 
-// CreateGateway makes an internet gateway that is not attached.
+// CreateGateway creates an internet gateway that is not attached.
 func (s *Service) CreateGateway(ctx context.Context, account string, tagged tags.Set) (*Gateway, error) {
 	var gw *Gateway
 	err := s.change(ctx, "network.CreateGateway", account, func(tx *Tx) error {
@@ -22,7 +22,7 @@ func (s *Service) CreateGateway(ctx context.Context, account string, tagged tags
 			return exceeded(LimitGateways, "The maximum number of internet gateways has been reached.")
 		}
 		tx.limit(quotaOf(account, quotaGateways), s.limit.Gateways)
-		gw = tx.makeGateway()
+		gw = tx.createGatewayRows()
 		tx.tag(gw.ID, tagged)
 		return nil
 	})

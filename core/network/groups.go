@@ -39,7 +39,7 @@ func (spec *GroupSpec) check() error {
 	return nil
 }
 
-// CreateGroup makes a security group that allows all outbound and no inbound traffic.
+// CreateGroup creates a security group that allows all outbound and no inbound traffic.
 func (s *Service) CreateGroup(ctx context.Context, account string, spec GroupSpec) (*Group, error) {
 	if err := spec.check(); err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (s *Service) CreateGroup(ctx context.Context, account string, spec GroupSpe
 		g = &Group{ID: ids.New(ids.SecurityGroup), Account: account, VPC: vpc.ID, Name: spec.Name, Description: spec.Description,
 			Rules: []Rule{newEgress()}, Created: tx.now}
 		tx.use(id, 1)
-		tx.makeGroup(g)
+		tx.createGroupRows(g)
 		tx.tag(g.ID, spec.Tags)
 		return nil
 	})
@@ -148,8 +148,8 @@ func (tx *Tx) dropRule(g *Group, r *Rule) {
 	tx.refer(g.ID, r.Group, -1)
 }
 
-// makeGroup makes a security group. The caller has validated it.
-func (tx *Tx) makeGroup(g *Group) {
+// createGroupRows creates a security group. The caller has validated it.
+func (tx *Tx) createGroupRows(g *Group) {
 	create(tx, tx.state().names, groupName(g.VPC, g.Name), &holderRecord{ID: g.ID})
 	create(tx, tx.state().groups, g.ID, g)
 	for i := range g.Rules {

@@ -21,7 +21,7 @@ func tcp(from, to int, cidr string) RuleSpec {
 	return RuleSpec{Protocol: "tcp", From: &from, To: &to, IPv4: cidr}
 }
 
-func TestGroupNames(t *testing.T) {
+func TestGroupNamesAreValidatedAndUnique(t *testing.T) {
 	s := open(t)
 	other, err := s.CreateVPC(t.Context(), alice, VPCSpec{CIDR: defaultCIDR()})
 	testutil.Must(t, err)
@@ -61,7 +61,7 @@ func TestGroupNames(t *testing.T) {
 	audit(t, s)
 }
 
-func TestRulesRefused(t *testing.T) {
+func TestInvalidRulesAreRefused(t *testing.T) {
 	s := open(t)
 	g := newGroup(t, s, "web")
 	other, err := s.CreateVPC(t.Context(), alice, VPCSpec{CIDR: defaultCIDR()})
@@ -117,7 +117,7 @@ func TestRulesRefused(t *testing.T) {
 	audit(t, s)
 }
 
-func TestRules(t *testing.T) {
+func TestRulesAreAuthorizedModifiedAndRevoked(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	web, db := newGroup(t, s, "web"), newGroup(t, s, "db")
 	if len(web.Rules) != 1 || !web.Rules[0].Egress || web.Rules[0].CIDR != anywhere4() {
@@ -144,18 +144,18 @@ func TestRules(t *testing.T) {
 	}
 	audit(t, s)
 
-	refused(t, s.DeleteGroup(ctx, alice, web.ID), DependencyViolation) // rules of db name it
+	refused(t, s.DeleteGroup(ctx, alice, web.ID), DependencyViolation) // rules of db refer to it
 	refused(t, s.DeleteGroup(ctx, bob, web.ID), "InvalidGroup.NotFound")
 	refused(t, s.DeleteGroup(ctx, alice, s.DefaultVPC(alice).DefaultGroup), CannotDelete)
 
-	// Modify keeps ids and directions, and never makes two rules the same.
+	// ModifyRules keeps ids and directions, and never creates a duplicate rule.
 	testutil.Must(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[0].ID, tcp(5433, 5433, "10.0.0.0/8")}}))
 	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{rules[1].ID, tcp(5433, 5433, "10.0.0.0/8")}}), PermissionDuplicate)
 	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{"sgr-00000000000000000", tcp(1, 1, "10.0.0.0/8")}}), "InvalidSecurityGroupRuleId.NotFound")
 	refused(t, s.ModifyRules(ctx, alice, db.ID, []RuleChange{{"sgr-x", tcp(1, 1, "10.0.0.0/8")}}), "InvalidSecurityGroupRuleId.Malformed")
 	audit(t, s)
 
-	// Descriptions, by what a rule allows and by its id.
+	// Descriptions can be set by a rule's content and by its id.
 	spec := tcp(5433, 5433, "10.0.0.0/8")
 	spec.Description = new("moved")
 	testutil.Must(t, s.DescribeRules(ctx, alice, db.ID, false, []RuleSpec{spec}, nil))
@@ -172,7 +172,7 @@ func TestRules(t *testing.T) {
 	_, err = s.Revoke(ctx, alice, db.ID, false, []RuleSpec{tcp(5433, 5433, "10.0.0.0/8"), tcp(1, 1, "10.0.0.0/8")}, nil)
 	refused(t, err, PermissionNotFound)
 	_, err = s.Revoke(ctx, alice, db.ID, true, []RuleSpec{tcp(5433, 5433, "10.0.0.0/8")}, nil)
-	refused(t, err, PermissionNotFound) // it is no egress rule
+	refused(t, err, PermissionNotFound) // it is not an egress rule
 	if n := len(s.Group(db.ID).Rules); n != 6 {
 		t.Fatalf("%d rules are left", n)
 	}
@@ -189,7 +189,7 @@ func TestRules(t *testing.T) {
 	audit(t, s)
 }
 
-func TestGroupQuotas(t *testing.T) {
+func TestGroupQuotasAreEnforced(t *testing.T) {
 	c := config(openStore(t, newFS()))
 	c.Limits.RulesPerGroup, c.Limits.GroupsPerVPC, c.Limits.GroupsPerNIC = 3, 2, 1
 	s := openWith(t, c)

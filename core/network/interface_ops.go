@@ -31,7 +31,7 @@ func (s *Service) InterfaceOfAttachment(account, attachment string) (*Interface,
 	return nic, nil
 }
 
-// CreateInterface makes an interface that is not attached.
+// CreateInterface creates an interface that is not attached.
 func (s *Service) CreateInterface(ctx context.Context, account string, spec InterfaceSpec, tok idempotency.Token) (*Interface, error) {
 	spec.Attach = nil
 	id, err := s.createIdempotent(ctx, "network.CreateInterface", account, tok, func(tx *Tx) (string, error) {

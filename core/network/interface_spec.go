@@ -9,7 +9,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/tags"
 )
 
-// InterfaceSpec describes an interface to make.
+// InterfaceSpec describes an interface to create.
 type InterfaceSpec struct {
 	Subnet      string       // empty means the default subnet of Zone
 	Zone        string       // used if Subnet is empty; empty means the first zone with a default subnet

@@ -8,7 +8,7 @@ import (
 	"github.com/aureole-cloud/aureole/core/ids"
 )
 
-// CreateInterface makes an interface and assigns its addresses.
+// CreateInterface creates an interface and assigns its addresses.
 func (tx *Tx) CreateInterface(spec InterfaceSpec) (*Interface, error) {
 	var nic *Interface
 	err := tx.locked(func() (err error) { nic, err = tx.createInterface(spec); return err })

@@ -15,7 +15,7 @@ import (
 
 func addr(s string) netip.Addr { return netip.MustParseAddr(s) }
 
-// small makes a VPC with a gateway and a subnet of 11 usable addresses.
+// small creates a VPC with a gateway and a subnet of 11 usable addresses.
 func small(t testing.TB, s *Service) *Subnet {
 	t.Helper()
 	ctx := t.Context()
@@ -29,7 +29,7 @@ func small(t testing.TB, s *Service) *Subnet {
 	return sub
 }
 
-func TestAddresses(t *testing.T) {
+func TestPrivateAddressesAreAssignedFromTheSubnet(t *testing.T) {
 	s := open(t)
 	sub := small(t, s)
 	seen := map[netip.Addr]bool{}
@@ -74,7 +74,7 @@ func TestConcurrentLaunchesGetDifferentAddresses(t *testing.T) {
 	audit(t, s)
 }
 
-func TestInterfacesRefused(t *testing.T) {
+func TestInvalidInterfacesAreRefused(t *testing.T) {
 	s := open(t)
 	sub := small(t, s)
 	other := s.Subnets(alice)[0]
@@ -115,8 +115,8 @@ func TestInterfacesRefused(t *testing.T) {
 	audit(t, s)
 }
 
-// TestOneTransaction: a transaction sees what it did itself.
-func TestOneTransaction(t *testing.T) {
+// A transaction sees its own changes.
+func TestTransactionSeesItsOwnChanges(t *testing.T) {
 	s := open(t)
 	sub := small(t, s)
 	testutil.Must(t, s.inTx(t.Context(), alice, func(tx *Tx) error {
@@ -136,9 +136,9 @@ func TestOneTransaction(t *testing.T) {
 	audit(t, s)
 }
 
-// TestAddressRace: many want one address, by two services on one store; one gets it. Then many want any address, and there
-// are as many as there are addresses.
-func TestAddressRace(t *testing.T) {
+// Many callers of two services on one store request the same address, and exactly one gets it. Then many request any
+// address, and as many succeed as there are addresses.
+func TestConcurrentRequestsNeverShareAnAddress(t *testing.T) {
 	st := openStore(t, newFS())
 	a, b := openWith(t, config(st)), openWith(t, config(st))
 	testutil.Must(t, a.Ensure(t.Context(), alice))
@@ -173,7 +173,7 @@ func TestAddressRace(t *testing.T) {
 	audit(t, b)
 }
 
-func TestPublicAddresses(t *testing.T) {
+func TestPublicAddressesFollowTheInstanceState(t *testing.T) {
 	c := config(openStore(t, newFS()))
 	c.PublicPool = []netip.Prefix{netip.MustParsePrefix("100.65.0.0/30")} // two addresses
 	s := openWith(t, c)
@@ -187,7 +187,7 @@ func TestPublicAddresses(t *testing.T) {
 		return err
 	})
 	refused(t, err, NoPublicAddress)
-	// Stopped, it gives its address up; started, it takes one.
+	// The instance releases its address when it stops, and takes one when it starts.
 	stop := func(nic *Interface) error {
 		return s.inTx(ctx, alice, func(tx *Tx) error { return tx.StopInstance(nic.Attachment.Instance) })
 	}
@@ -202,7 +202,7 @@ func TestPublicAddresses(t *testing.T) {
 	e, err := s.AllocateAddress(ctx, alice, nil)
 	testutil.Must(t, err)
 	refused(t, start(first), NoPublicAddress)
-	// An Elastic IP takes the place of an automatic address, which is free then; it survives a stop.
+	// An Elastic IP replaces the automatic address, which becomes free. The Elastic IP survives a stop.
 	_, err = s.AssociateAddress(ctx, alice, AssociateSpec{Allocation: e.Allocation, Instance: second.Attachment.Instance})
 	testutil.Must(t, err)
 	testutil.Must(t, start(first))
@@ -230,7 +230,7 @@ func TestPublicAddresses(t *testing.T) {
 	audit(t, s)
 }
 
-func TestElasticIPs(t *testing.T) {
+func TestElasticIPsAreAssociatedAndReleased(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub := small(t, s)
 	one := launch(t, s, InterfaceSpec{Subnet: sub.ID, SecondaryN: 1})

@@ -24,10 +24,10 @@ var (
 	firstSeed = flag.Uint64("network.seed", 0, "seed of the metamorphic test; 0 is the default of the tier")
 )
 
-// TestMetamorphic lets several clients of two services do whatever comes to mind, in one account, and audits the rows after
-// each round: every address belongs to whoever says so, every counter is what it counts, nothing names what is gone. What
-// fails may fail for EC2's reasons only.
-func TestMetamorphic(t *testing.T) {
+// TestRandomOperationsKeepRowsConsistent lets several clients of two services make random calls in one account, and
+// audits the rows after each round: every address row matches its owner, every counter is correct, and no row refers to
+// a deleted resource. Calls may fail only with EC2's error codes.
+func TestRandomOperationsKeepRowsConsistent(t *testing.T) {
 	c := config(slow{openStore(t, newFS())})
 	c.Limits.GroupsPerVPC, c.Limits.Interfaces, c.Limits.RulesPerGroup, c.Limits.VPCs = 12, 30, 8, 3
 	c.PublicPool = []netip.Prefix{netip.MustParsePrefix("100.65.0.0/28")}
@@ -43,7 +43,7 @@ func TestMetamorphic(t *testing.T) {
 				for range 60 {
 					name, err := w.step()
 					if errs.KindOf(err) == errs.Internal && err != nil {
-						t.Errorf("%s: %v", name, err)
+						t.Errorf("%s failed with the internal error %v, want success or an EC2 error", name, err)
 					}
 					mu.Lock()
 					done[name+"|"+string(errs.ReasonOf(err))]++
@@ -69,7 +69,7 @@ func TestMetamorphic(t *testing.T) {
 	}
 }
 
-// slow lets time pass between a decision and its commit, so that many are stale.
+// slow delays each commit after its decision, so that many decisions are stale.
 type slow struct{ kv.Store }
 
 func (s slow) Commit(ctx context.Context, sh kv.Shard, b *kv.Batch) (kv.Result, error) {
@@ -125,7 +125,7 @@ func (w *walker) steps() []step {
 	if nic.Attachment != nil {
 		instance = nic.Attachment.Instance
 	}
-	var groups []string // few, so that clients meet
+	var groups []string // few, so that clients conflict
 	for _, g := range s.Groups(alice) {
 		if g.VPC == sub.VPC && g.Name != defaultGroupName && w.r.IntN(2) == 0 {
 			groups = []string{g.ID}

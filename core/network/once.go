@@ -10,8 +10,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// createIdempotent is like change, for requests that make one resource and may have a client token. The commit also records the token.
-// If the token was used before, once returns the id of the resource that it made then.
+// createIdempotent is like change, for requests that create one resource and may have a client token. The commit also
+// records the token. If the token was used before, createIdempotent returns the id of the resource that was created
+// then.
 func (s *Service) createIdempotent(ctx context.Context, op, account string, tok idempotency.Token, decide func(*Tx) (string, error)) (string, error) {
 	var id string
 	if !tok.Given() {

@@ -28,8 +28,8 @@ func (st *state) newVPCID() string {
 	}
 }
 
-// vni returns the VNI of a VPC, or 0 if an older VPC has it. That befalls one in 16 million pairs of VPCs that were made at
-// the same moment, or by a version without overlays.
+// vni returns the VNI of a VPC, or 0 if an older VPC has the same VNI. That happens to one in 16 million pairs of VPCs
+// that were created at the same moment, or by a version without overlays.
 func (st *state) vni(v *VPC) int {
 	for id := range st.withVNI.ids(vniDigits(v.ID)) {
 		if cmp.Or(st.vpcs.get(id).Created.Compare(v.Created), cmp.Compare(id, v.ID)) < 0 {

@@ -32,7 +32,7 @@ func (s *Service) TargetExists(vpc string, r *Route) bool {
 	return s.mu.state.resolveRoute(vpc, r).Kind != TargetBlackhole
 }
 
-// CreateRouteTable makes a route table that has only the local routes.
+// CreateRouteTable creates a route table that has only the local routes.
 func (s *Service) CreateRouteTable(ctx context.Context, account, vpc string, tagged tags.Set, tok idempotency.Token) (*RouteTable, error) {
 	id, err := s.createIdempotent(ctx, "network.CreateRouteTable", account, tok, func(tx *Tx) (string, error) {
 		st := tx.state()

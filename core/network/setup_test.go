@@ -28,7 +28,7 @@ const (
 	bob   = "222222222222"
 )
 
-// newFS is a file system in memory.
+// newFS returns an in-memory file system.
 func newFS() vfs.FS { return vfs.NewMem() }
 
 func openStore(t testing.TB, fs vfs.FS) kv.Store { return localtest.Open(t, fs) }
@@ -51,7 +51,7 @@ func openWith(t testing.TB, c Config) *Service {
 	return s
 }
 
-// open makes a network with the default VPC of alice.
+// open opens a Service with the default VPC of alice.
 func open(t testing.TB) *Service {
 	t.Helper()
 	s := openWith(t, config(openStore(t, vfs.NewMem())))
@@ -61,7 +61,7 @@ func open(t testing.TB) *Service {
 	return s
 }
 
-// inTx commits what do plans, as core/compute does.
+// inTx commits the changes that do adds to a Tx, as core/compute does.
 func (s *Service) inTx(ctx context.Context, account string, do func(*Tx) error) error {
 	return controlstore.Update(ctx, s.store, "test", func(b *kv.Batch) error {
 		tx := s.Begin(b, account)
@@ -73,7 +73,7 @@ func (s *Service) inTx(ctx context.Context, account string, do func(*Tx) error) 
 	}, s)
 }
 
-// launch makes an interface as RunInstances does.
+// launch creates an interface as RunInstances does.
 func launch(t testing.TB, s *Service, spec InterfaceSpec) *Interface {
 	t.Helper()
 	if spec.Attach == nil {
@@ -92,7 +92,7 @@ func reachesInternet(d Desired) bool {
 	})
 }
 
-// refused checks the code of a failure.
+// refused checks the error code of a failed call.
 func refused(t testing.TB, err error, code errs.Reason) {
 	t.Helper()
 	if got := errs.ReasonOf(err); err == nil || got != code {
@@ -100,8 +100,8 @@ func refused(t testing.TB, err error, code errs.Reason) {
 	}
 }
 
-// audit compares what the store's rows say of each other, and the memory with the store. It is what must hold after
-// whatever happened.
+// audit checks that the rows of the store are consistent with each other and with the state in memory. This must hold
+// after any sequence of calls.
 func audit(t testing.TB, s *Service) {
 	t.Helper()
 	testutil.Must(t, s.CatchUp(t.Context()))
@@ -258,7 +258,7 @@ func recount(t testing.TB, st *state, want map[string]int64) map[string]map[stri
 	return h
 }
 
-// fingerprint is the content of a state in text, indexes included.
+// fingerprint returns the content of a state as text, including its indexes.
 func fingerprint(st *state) string {
 	var b strings.Builder
 	dump(&b, st.vpcs)

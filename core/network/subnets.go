@@ -49,7 +49,7 @@ func (s *Service) Zone(name, id string) (Zone, error) {
 		value, param, strings.Join(names, ", "))
 }
 
-// CreateSubnet makes a subnet.
+// CreateSubnet creates a subnet.
 func (s *Service) CreateSubnet(ctx context.Context, account string, spec SubnetSpec) (*Subnet, error) {
 	var sub *Subnet
 	err := s.change(ctx, "network.CreateSubnet", account, func(tx *Tx) error {
@@ -67,7 +67,7 @@ func (s *Service) CreateSubnet(ctx context.Context, account string, spec SubnetS
 		if err := tx.checkSubnetQuota(vpc); err != nil {
 			return err
 		}
-		sub = tx.makeSubnet(vpc, zone.Name, spec.CIDR, false)
+		sub = tx.createSubnetRows(vpc, zone.Name, spec.CIDR, false)
 		tx.tag(sub.ID, spec.Tags)
 		update(tx, tx.state().vpcs, vpc.ID, vpc) // writing the VPC makes concurrent creations of subnets conflict
 		return nil
@@ -75,7 +75,7 @@ func (s *Service) CreateSubnet(ctx context.Context, account string, spec SubnetS
 	return sub, err
 }
 
-// checkSubnetQuota returns an error if the VPC has as many subnets as it may have; makeSubnet counts the new one. It also
+// checkSubnetQuota returns an error if the VPC has as many subnets as it may have; createSubnetRows counts the new one. It also
 // returns an error if the VPC's default ACL allows some packets and denies others.
 func (tx *Tx) checkSubnetQuota(vpc *VPC) error {
 	st := tx.state()
@@ -104,7 +104,7 @@ func (tx *Tx) checkSubnetRange(vpc *VPC, cidr netip.Prefix) error {
 	return nil
 }
 
-// CreateDefaultSubnet makes a new default subnet in a zone after the old one was deleted.
+// CreateDefaultSubnet creates a new default subnet in a zone after the old one was deleted.
 func (s *Service) CreateDefaultSubnet(ctx context.Context, account, zone string) (*Subnet, error) {
 	var sub *Subnet
 	err := s.change(ctx, "network.CreateDefaultSubnet", account, func(tx *Tx) error {
@@ -131,7 +131,7 @@ func (s *Service) CreateDefaultSubnet(ctx context.Context, account, zone string)
 				if err := tx.checkSubnetQuota(vpc); err != nil {
 					return err
 				}
-				sub = tx.makeSubnet(vpc, zone, cidr, true)
+				sub = tx.createSubnetRows(vpc, zone, cidr, true)
 				update(tx, st.vpcs, vpc.ID, vpc)
 				return nil
 			}

@@ -47,7 +47,7 @@ type Subnet struct {
 	DefaultForZone bool         `msg:"d,omitempty"`
 	MapPublicIP    bool         `msg:"p,omitempty"`
 	HostnameType   string       `msg:"h,omitempty"`  // resource-name, or ip-name, which is also what empty means
-	ResourceNameA  bool         `msg:"ha,omitempty"` // the resolver answers for names that contain instance ids
+	ResourceNameA  bool         `msg:"ha,omitempty"` // the resolver resolves names that contain instance ids
 	ACL            string       `msg:"l"`            // id of the network ACL
 	ACLAssociation string       `msg:"la"`
 	RouteTable     string       `msg:"r,omitempty"` // empty means the VPC's main route table
@@ -92,7 +92,7 @@ type Attachment struct {
 	DeleteOnTermination bool      `msg:"d,omitempty"`
 	Time                time.Time `msg:"t"`
 	ResourceName        bool      `msg:"h,omitempty"` // the host name contains the instance id instead of the address
-	ResourceNameA       bool      `msg:"r,omitempty"` // the resolver answers for the name with the instance id
+	ResourceNameA       bool      `msg:"r,omitempty"` // the resolver resolves the name with the instance id
 }
 
 // Group is a security group and its rules.

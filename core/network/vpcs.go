@@ -76,14 +76,14 @@ func (s *Service) DefaultVPC(account string) *VPC {
 	return s.mu.state.vpcs.get(d.VPC)
 }
 
-// CreateVPC makes a VPC.
+// CreateVPC creates a VPC.
 func (s *Service) CreateVPC(ctx context.Context, account string, spec VPCSpec) (*VPC, error) {
 	if err := checkVPCRange(spec.CIDR); err != nil {
 		return nil, err
 	}
 	var vpc *VPC
 	err := s.change(ctx, "network.CreateVPC", account, func(tx *Tx) (err error) {
-		vpc, err = tx.makeVPC(spec, false)
+		vpc, err = tx.createVPCRows(spec, false)
 		return err
 	})
 	return vpc, err
@@ -97,7 +97,7 @@ func (tx *Tx) ownVPC(id string) (*VPC, error) {
 // inVPC returns a VPC of the account. The commit fails if the VPC is deleted meanwhile.
 func (tx *Tx) inVPC(id string) (*VPC, error) { return getOwned(tx, tx.state().vpcs, id, require) }
 
-// getOwned returns a record of the account by its id, got by read or require.
+// getOwned returns a record of the account by its id. The caller chooses whether it is fetched by read or by require.
 func getOwned[T any](tx *Tx, t *table[T], id string, get func(*Tx, *table[T], string) *T) (*T, error) {
 	if err := checkID(t.kind, id); err != nil {
 		return nil, err
@@ -109,7 +109,7 @@ func getOwned[T any](tx *Tx, t *table[T], id string, get func(*Tx, *table[T], st
 	return v, nil
 }
 
-// DeleteVPC deletes a VPC and what was made with it. It fails if the VPC contains anything else.
+// DeleteVPC deletes a VPC and what was created with it. It fails if the VPC contains anything else.
 func (s *Service) DeleteVPC(ctx context.Context, account, id string) error {
 	return s.change(ctx, "network.DeleteVPC", account, func(tx *Tx) error {
 		st := tx.state()

@@ -12,7 +12,7 @@ import (
 
 func prefix(s string) netip.Prefix { return netip.MustParsePrefix(s) }
 
-func TestVPCs(t *testing.T) {
+func TestVPCsAreCreatedModifiedAndDeleted(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	for cidr, code := range map[string]errs.Reason{
 		"10.0.0.0/15": VPCRange, "10.0.0.0/29": VPCRange, "169.254.0.0/16": VPCRange, "224.0.0.0/16": VPCRange, "127.0.0.0/16": VPCRange,
@@ -24,7 +24,7 @@ func TestVPCs(t *testing.T) {
 	}
 	for _, text := range []string{"", "10.0.0.0", "10.0.0.0/33", "::/16", "x"} {
 		if _, err := ParseCIDR("cidrBlock", text); errs.ReasonOf(err) != InvalidValue {
-			t.Errorf("%q: %v", text, err)
+			t.Errorf("ParseCIDR(%q) returned %v, want %s", text, err, InvalidValue)
 		}
 	}
 	if p, err := ParseCIDR("cidrBlock", "10.1.2.3/16"); err != nil || p != prefix("10.1.0.0/16") {
@@ -67,7 +67,7 @@ func TestVPCs(t *testing.T) {
 	audit(t, s)
 }
 
-func TestSubnetsRefused(t *testing.T) {
+func TestInvalidSubnetsAreRefused(t *testing.T) {
 	s := open(t)
 	sub := small(t, s) // 10.0.0.16/28
 	for name, c := range map[string]struct {
@@ -94,7 +94,7 @@ func TestSubnetsRefused(t *testing.T) {
 	audit(t, s)
 }
 
-func TestRoutes(t *testing.T) {
+func TestRouteTableOperations(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub := small(t, s)
 	vpc := s.VPC(sub.VPC)
@@ -174,7 +174,7 @@ func TestRoutes(t *testing.T) {
 	audit(t, s)
 }
 
-func TestACLs(t *testing.T) {
+func TestACLOperations(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub := small(t, s)
 	acl, err := s.CreateACL(ctx, alice, sub.VPC, nil, idempotency.Token{})
@@ -208,9 +208,9 @@ func TestACLs(t *testing.T) {
 	audit(t, s)
 }
 
-// TestDefaultACLIsAdopted: what Terraform's VPC module does by default. It takes the rules of the default ACL away, in any order
-// beside subnets that are made, and puts others there: 100 for 0.0.0.0/0 and 101 for ::/0
-// (terraform-aws-modules/terraform-aws-vpc, variables.tf, default_network_acl_ingress). While a rule is missing, nothing gets through.
+// By default, Terraform's VPC module removes the entries of the default ACL, concurrently with the creation of subnets,
+// and adds its own: 100 for 0.0.0.0/0 and 101 for ::/0 (terraform-aws-modules/terraform-aws-vpc, variables.tf,
+// default_network_acl_ingress). While an entry is missing, no packet passes.
 func TestDefaultACLIsAdopted(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	sub := small(t, s)
@@ -251,7 +251,7 @@ func TestDefaultACLIsAdopted(t *testing.T) {
 	audit(t, s)
 }
 
-func TestDHCPOptions(t *testing.T) {
+func TestDHCPOptionsAreValidatedAndAssociated(t *testing.T) {
 	s, ctx := open(t), t.Context()
 	for name, options := range map[string][]DHCPOption{
 		"none": nil, "no value": {{Key: "domain-name"}}, "unknown": {{"mtu", []string{"9000"}}}, "no address": {{"ntp-servers", []string{"pool"}}},
@@ -259,7 +259,7 @@ func TestDHCPOptions(t *testing.T) {
 		"too many": {{"domain-name-servers", []string{"1.1.1.1", "1.1.1.2", "1.1.1.3", "1.1.1.4", "1.1.1.5"}}}, "node": {{"netbios-node-type", []string{"3"}}},
 	} {
 		if _, err := s.CreateDHCPOptions(ctx, alice, options, nil); err == nil || errs.KindOf(err) != errs.Invalid {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: CreateDHCPOptions returned %v, want an error of kind Invalid", name, err)
 		}
 	}
 	own, err := s.CreateDHCPOptions(ctx, alice, []DHCPOption{{"domain-name-servers", []string{ProvidedDNS}}, {"domain-name", []string{"example.com"}}}, nil)

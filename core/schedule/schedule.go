@@ -1,6 +1,6 @@
-// Package schedule chooses the host of an instance. It is pure: it is told what hosts there are and what an instance
-// needs, and says which host fits best, or why none does. Whoever binds the instance to the host does so on condition
-// that the capacity is still free.
+// Package schedule chooses the host of an instance. It is pure: given the hosts and the requirements of an instance, it
+// returns the best host, or the reasons why none fits. The caller binds the instance to the host on condition that the
+// capacity is still free.
 package schedule
 
 import (
@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Host is a machine that could take an instance.
+// Host is a candidate host for an instance.
 type Host struct {
 	ID           string
 	Zones        []string // that it stands for
@@ -18,15 +18,15 @@ type Host struct {
 	Hypervisor   string
 	Up           bool
 	Unresponsive bool  // the host is up, but does not respond at the moment
-	Cordoned     bool  // it takes no further instances
+	Cordoned     bool  // the host accepts no further instances
 	Draining     bool  // and no volumes
-	VCPUs        int64 // that may be given out
+	VCPUs        int64 // allocatable capacity
 	MemoryMiB    int64
 	UsedVCPUs    int64
 	UsedMiB      int64
 }
 
-// Request is what an instance needs.
+// Request holds the requirements of an instance.
 type Request struct {
 	Zone         string
 	Architecture string
@@ -36,9 +36,9 @@ type Request struct {
 	Near, Avoid []string // hosts that its placement group prefers, and forbids
 
 	// For an instance that moves.
-	Leaving    string // the host that it is on
+	Leaving    string // the current host of the instance
 	Hypervisor string // of that host
-	Prefer     string // a host that has its disks already
+	Prefer     string // a host that already has the instance's disks
 }
 
 // Refusal says why no host fits.
@@ -47,7 +47,7 @@ type Refusal struct {
 	Because map[string]int // reason -> how many hosts it ruled out
 }
 
-// Error tells the reasons, most frequent first.
+// Error lists the reasons, most frequent first.
 func (r *Refusal) Error() string {
 	if r.Hosts == 0 {
 		return "there is no host"
@@ -65,7 +65,7 @@ func (r *Refusal) Error() string {
 	return strings.Join(reasons, ", ")
 }
 
-// unfit returns the most telling reason why a host cannot take an instance; "" if it can.
+// unfit returns the most informative reason why a host cannot take an instance, or "" if it can.
 func (h *Host) unfit(r *Request) string {
 	switch {
 	case r.Zone != "" && !slices.Contains(h.Zones, r.Zone):
@@ -77,7 +77,7 @@ func (h *Host) unfit(r *Request) string {
 	case h.Cordoned || r.Leaving != "" && h.ID == r.Leaving:
 		return "cordoned or draining"
 	case r.Leaving != "" && h.Unresponsive:
-		return "not answering"
+		return "not responding"
 	case r.Hypervisor != "" && h.Hypervisor != r.Hypervisor:
 		return "another hypervisor"
 	case slices.Contains(r.Avoid, h.ID):
@@ -90,9 +90,9 @@ func (h *Host) unfit(r *Request) string {
 	return ""
 }
 
-// Pick returns the place of the best host for r, or a *Refusal. Of the hosts that fit, the one with the largest share
-// left of what is scarcest on it wins, which spreads instances; equals are told apart by id, so that the choice is the
-// same everywhere. Before that count, in this order: that a host responds, Near, and Prefer.
+// Pick returns the index of the best host for r, or a *Refusal. Among the hosts that fit, it prefers, in this order:
+// hosts that respond, Near, Prefer, and the host with the largest free share of its scarcest resource, which spreads
+// instances. Ties are broken by id, so that every node makes the same choice.
 func Pick(hosts []Host, r Request) (int, error) {
 	best := -1
 	var bestLeft float64
@@ -124,7 +124,7 @@ func Pick(hosts []Host, r Request) (int, error) {
 	return 0, refusal
 }
 
-// Take notes that r was given to the host.
+// Take records that r was placed on the host.
 func (h *Host) Take(r Request) {
 	h.UsedVCPUs += r.VCPUs
 	h.UsedMiB += r.MemoryMiB

@@ -101,7 +101,7 @@ func scan(t *testing.T, args []datadriven.CmdArg, variables map[string]any) {
 	}
 }
 
-// Whatever comes, no host is given more than it has, and an instance is refused only when no host has capacity.
+// For any sequence of requests, no host is overcommitted, and an instance is refused only when no host has capacity.
 func TestPickNeverOverfills(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))

@@ -4,9 +4,9 @@
 // packet, never by the content of the packet, so no guest can get the lease of another. The server stores nothing: a lease
 // follows from the interface, and the server may be restarted at any time.
 //
-// The socket must be made by Listen inside the namespace of the guests' interfaces. The guests' addresses need permanent
-// neighbour entries, because a guest without an address does not answer ARP requests. The package does not know where
-// leases come from.
+// The socket must be created by Listen inside the namespace of the guests' interfaces. The guests' addresses need
+// permanent neighbour entries, because a guest without an address does not reply to ARP requests. The package does not
+// know where leases come from.
 package dhcp
 
 import (
@@ -55,7 +55,7 @@ func Listen(ctx context.Context) (net.PacketConn, error) {
 	return lc.ListenPacket(ctx, "udp4", ":67")
 }
 
-// Serve answers requests until the socket is closed.
+// Serve handles requests until the socket is closed.
 func Serve(conn net.PacketConn, lookup Lookup, log *slog.Logger) error {
 	p := ipv4.NewPacketConn(conn)
 	if err := p.SetControlMessage(ipv4.FlagInterface, true); err != nil {
@@ -84,7 +84,7 @@ func Serve(conn net.PacketConn, lookup Lookup, log *slog.Logger) error {
 		}
 		out := &ipv4.ControlMessage{IfIndex: cm.IfIndex, Src: lease.Router.AsSlice()}
 		if _, err := p.WriteTo(reply.ToBytes(), out, &net.UDPAddr{IP: to.AsSlice(), Port: dhcpv4.ClientPort}); err != nil {
-			log.Debug("DHCP answer not sent", "addr", lease.Addr, "err", err)
+			log.Debug("DHCP response not sent", "addr", lease.Addr, "err", err)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestResponsesMatchRequests(t *testing.T) {
 		name string
 		msg  []byte
 		kind dhcpv4.MessageType
-		to   string // empty: no answer
+		to   string // empty: no response
 	}{
 		{"discover", message(t, dhcpv4.MessageTypeDiscover), dhcpv4.MessageTypeOffer, "10.0.0.10"},
 		{"discover, broadcast", message(t, dhcpv4.MessageTypeDiscover, dhcpv4.WithBroadcast(true)), dhcpv4.MessageTypeOffer, "255.255.255.255"},
@@ -55,7 +55,7 @@ func TestResponsesMatchRequests(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			r, to := Respond(test.msg, lease())
 			if (r != nil) != (test.to != "") {
-				t.Fatalf("answer is %v", r)
+				t.Fatalf("the response is %v", r)
 			}
 			if r == nil {
 				return
@@ -73,7 +73,7 @@ func TestResponsesMatchRequests(t *testing.T) {
 	}
 }
 
-func FuzzAnswer(f *testing.F) {
+func FuzzRespond(f *testing.F) {
 	m, err := dhcpv4.New(dhcpv4.WithHwAddr(mac), dhcpv4.WithMessageType(dhcpv4.MessageTypeRequest))
 	if err != nil {
 		f.Fatal(err)
@@ -86,13 +86,13 @@ func FuzzAnswer(f *testing.F) {
 			return
 		}
 		if to != lease().Addr && to != broadcast {
-			t.Errorf("answer goes to %s", to)
+			t.Errorf("the response goes to %s", to)
 		}
 		if y := r.YourIPAddr; !y.IsUnspecified() && !y.Equal(lease().Addr.AsSlice()) {
 			t.Errorf("%s is given", y)
 		}
 		if _, err := dhcpv4.FromBytes(r.ToBytes()); err != nil {
-			t.Errorf("the answer cannot be read: %v", err)
+			t.Errorf("the response cannot be read: %v", err)
 		}
 	})
 }

@@ -35,7 +35,7 @@ type Zone struct {
 const (
 	inFlight   = 256 // forwarded questions at a time
 	ttl        = 60  // time to live of answers, in seconds
-	patience   = 2 * time.Second
+	timeout    = 2 * time.Second
 	maxUDPSize = 4096
 )
 
@@ -244,7 +244,7 @@ func (s *Server) ask(q *dns.Msg, w dns.ResponseWriter) *dns.Msg {
 		return fail(dns.RcodeRefused)
 	}
 	defer leave()
-	client := &dns.Client{Net: w.LocalAddr().Network(), Timeout: patience, UDPSize: maxUDPSize}
+	client := &dns.Client{Net: w.LocalAddr().Network(), Timeout: timeout, UDPSize: maxUDPSize}
 	for _, to := range s.upstream() {
 		m, _, err := client.ExchangeContext(s.done, q, to)
 		if err == nil && isResponseTo(m, q) {

@@ -19,7 +19,7 @@ func zone() *Zone {
 	}
 }
 
-// start runs a resolver on loopback that asks another one, which knows elsewhere.example only.
+// start runs a resolver on loopback, with an upstream resolver that knows only elsewhere.example.
 func start(t *testing.T) string {
 	t.Helper()
 	other, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -99,7 +99,7 @@ func TestQueriesAreResolved(t *testing.T) {
 			q := new(dns.Msg).SetQuestion(test.name, test.kind)
 			m, _, err := c.ExchangeContext(context.Background(), q, addr)
 			if err != nil {
-				t.Fatalf("%s %s: %v", network, test.name, err)
+				t.Fatalf("%s query for %s failed: %v", network, test.name, err)
 			}
 			var got []string
 			for _, rr := range m.Answer {
@@ -113,13 +113,13 @@ func TestQueriesAreResolved(t *testing.T) {
 				}
 			}
 			if m.Rcode != test.rcode || len(got) != len(test.want) || len(got) > 0 && got[0] != test.want[0] {
-				t.Errorf("%s %s %s: %s %v", network, test.name, dns.TypeToString[test.kind], dns.RcodeToString[m.Rcode], got)
+				t.Errorf("%s query for %s %s returned %s %v, want %s %v", network, test.name, dns.TypeToString[test.kind], dns.RcodeToString[m.Rcode], got, dns.RcodeToString[test.rcode], test.want)
 			}
 		}
 	}
 }
 
-// What a resolver says that was not asked, or not by it, is no answer.
+// An upstream response that does not match the question is ignored.
 func TestUnrelatedUpstreamResponsesAreIgnored(t *testing.T) {
 	q := new(dns.Msg).SetQuestion("elsewhere.example.", dns.TypeA)
 	for name, change := range map[string]func(*dns.Msg){
@@ -148,7 +148,7 @@ func TestMalformedQueriesAreRejected(t *testing.T) {
 		"another class": {Question: []dns.Question{{Name: "version.bind.", Qtype: dns.TypeTXT, Qclass: dns.ClassCHAOS}}},
 	} {
 		if m := s.Respond(q); m == nil || m.Rcode == dns.RcodeSuccess {
-			t.Errorf("%s: %v", name, m)
+			t.Errorf("%s: Respond returned %v, want an error response", name, m)
 		}
 	}
 }
@@ -169,7 +169,7 @@ func FuzzAnswer(f *testing.F) {
 		}
 		m := s.Respond(q)
 		if m == nil {
-			return // asked of others
+			return // the question would be forwarded
 		}
 		if len(m.Question) > 1 || m.Id != q.Id || !m.Response {
 			t.Errorf("%v answers %v", m, q)
@@ -178,7 +178,7 @@ func FuzzAnswer(f *testing.F) {
 	})
 }
 
-// sent checks that an answer fits into what goes to the guest.
+// sent checks that an answer fits into the response to the guest.
 func sent(t *testing.T, m, q *dns.Msg) {
 	if _, err := q.Pack(); err != nil {
 		return // the question itself cannot be written again
@@ -193,7 +193,7 @@ func sent(t *testing.T, m, q *dns.Msg) {
 	}
 }
 
-// FuzzUpstream takes any bytes for what another resolver says, to a question with and without room for more.
+// FuzzUpstream treats arbitrary bytes as the upstream response to a question, with and without a larger EDNS buffer.
 func FuzzUpstream(f *testing.F) {
 	ask := new(dns.Msg).SetQuestion("elsewhere.example.", dns.TypeA)
 	big := ask.Copy().SetEdns0(1232, true)

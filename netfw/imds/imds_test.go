@@ -41,7 +41,7 @@ func start(t testing.TB, inst *Instance, id *Identity) string {
 	return startWith(t, inst, id, func(context.Context) error { return nil })
 }
 
-// startWith serves an instance that it takes find to find.
+// startWith is like start, but calls find during each lookup of the instance.
 func startWith(t testing.TB, inst *Instance, id *Identity, find func(context.Context) error) string {
 	t.Helper()
 	l, err := net.Listen("tcp4", "127.0.0.1:0")
@@ -100,7 +100,7 @@ func do(t testing.TB, method, url string, headers ...string) reply {
 	return reply{resp.StatusCode, string(b), resp.Header}
 }
 
-func TestTokens(t *testing.T) {
+func TestTokensAreCheckedAndExpire(t *testing.T) {
 	inst := instance()
 	inst.TokenRequired = true
 	at := start(t, inst, nil)
@@ -138,7 +138,7 @@ func TestTokens(t *testing.T) {
 			t.Errorf("token %q: %d", bad, g.status)
 		}
 	}
-	// A token is its instance's, and ends.
+	// A token is valid only for its own instance, and expires.
 	key := NewTokenKey()
 	now := time.Now()
 	tok := newToken(key, "i-1", now.Add(time.Second))
@@ -149,7 +149,7 @@ func TestTokens(t *testing.T) {
 	if !valid(key, "i-1", now) || valid(key, "i-2", now) || valid(key, "i-1", now.Add(2*time.Second)) || valid(NewTokenKey(), "i-1", now) {
 		t.Error("the token holds where it should not, or the other way round")
 	}
-	// Without the requirement both ways work, but a wrong token is still wrong.
+	// If tokens are optional, requests work with and without one, but an invalid token is still refused.
 	inst.TokenRequired = false
 	if g := do(t, "GET", path); g.status != 200 {
 		t.Errorf("version 1: %d", g.status)
@@ -166,12 +166,12 @@ func TestTokens(t *testing.T) {
 	}
 }
 
-// crawl reads a folder and all below it as cloud-init does: whatever is listed must answer.
+// crawl reads a directory recursively, as cloud-init does. Every listed path must exist.
 func crawl(t *testing.T, at, path string, found map[string]string) {
 	t.Helper()
 	r := do(t, "GET", at+path)
 	if r.status != 200 {
-		t.Errorf("%s: %d", path, r.status)
+		t.Errorf("GET %s returned %d, want 200", path, r.status)
 		return
 	}
 	for _, name := range strings.Split(r.body, "\n") {
@@ -184,13 +184,13 @@ func crawl(t *testing.T, at, path string, found map[string]string) {
 		}
 		leaf := do(t, "GET", at+path+name)
 		if leaf.status != 200 {
-			t.Errorf("%s is listed and answers %d", path+name, leaf.status)
+			t.Errorf("%s is listed but returns %d, want 200", path+name, leaf.status)
 		}
 		found[path+name] = leaf.body
 	}
 }
 
-func TestTree(t *testing.T) {
+func TestEveryListedPathExists(t *testing.T) {
 	id, err := NewIdentity()
 	if err != nil {
 		t.Fatal(err)
@@ -206,13 +206,13 @@ func TestTree(t *testing.T) {
 		"/latest/user-data": "#!/bin/sh\x00\xff", "/latest/meta-data/iam/security-credentials/": "role-1",
 	} {
 		if r := do(t, "GET", at+path); r.status != 200 || !strings.HasPrefix(r.body, want) {
-			t.Errorf("%s: %d %q", path, r.status, r.body)
+			t.Errorf("GET %s returned %d %q, want 200 and the prefix %q", path, r.status, r.body, want)
 		}
 	}
 	for _, path := range []string{"/latest/meta-data/nothing", "/yesterday/meta-data/", "/latest/meta-data/tags/", "/latest/meta-data/instance-id/x",
 		"/latest/api/", "/latest/meta-data/" + strings.Repeat("x", 3000), "/2021-13-99/"} {
 		if r := do(t, "GET", at+path); r.status != 404 {
-			t.Errorf("%s: %d", path, r.status)
+			t.Errorf("GET %s returned %d, want 404", path, r.status)
 		}
 	}
 	found := map[string]string{}
@@ -253,13 +253,13 @@ func TestUnknownSourceAddressIsRefused(t *testing.T) {
 	}
 }
 
-// A guest that closes its half of the connection after its request waits for the answer: nc does, when its input ends.
+// A guest that half-closes the connection after its request still gets the response. nc does this when its input ends.
 func TestHalfClosedConnectionGetsItsResponse(t *testing.T) {
 	at := startWith(t, instance(), nil, func(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(200 * time.Millisecond): // the server hears of the end of the request meanwhile
+		case <-time.After(200 * time.Millisecond): // lets the server notice the half-close
 			return nil
 		}
 	})
@@ -275,7 +275,7 @@ func TestHalfClosedConnectionGetsItsResponse(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := io.ReadAll(c); err != nil || !strings.HasPrefix(string(got), "HTTP/1.1 200 ") {
-		t.Errorf("%q, %v", got, err)
+		t.Errorf("after the half-close, read %q, error %v; want a 200 response", got, err)
 	}
 }
 
@@ -297,7 +297,7 @@ func TestIdentityIsKept(t *testing.T) {
 	}
 }
 
-func TestAWSClient(t *testing.T) {
+func TestAWSSDKReadsMetadata(t *testing.T) {
 	inst := instance()
 	inst.TokenRequired = true
 	c := client.New(client.Options{Endpoint: start(t, inst, nil)})

@@ -20,10 +20,11 @@ import (
 	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-// What is asked and answered, as the pages "Instance metadata categories" and "Use the Instance Metadata Service" of the EC2
-// user guide have it, and where they say nothing, as recorded by others from the service: headers and methods of the token's
-// path (Allow: OPTIONS, PUT), values with a slash at the end, JSON with a space before its colons, cloud-init's test data.
-func TestRequests(t *testing.T) {
+// The expected responses follow the pages "Instance metadata categories" and "Use the Instance Metadata Service" of the
+// EC2 user guide. Where the guide is silent, they follow third-party recordings of the service: the headers and methods
+// of the token path (Allow: OPTIONS, PUT), values with a trailing slash, JSON with a space before its colons, and
+// cloud-init's test data.
+func TestResponsesMatchEC2(t *testing.T) {
 	id, err := NewIdentity()
 	if err != nil {
 		t.Fatal(err)
@@ -90,7 +91,7 @@ func TestRequests(t *testing.T) {
 		{&required, "GET", "/latest/meta-data/nothing", h{tokenHeader, needs}, 404, "*"},
 		{&off, "GET", "/latest/meta-data/instance-id", nil, 403, "*"},
 		{&off, "PUT", "/latest/api/token", h{ttlHeader, "60"}, 403, "*"},
-		// Folders, with and without a slash at the end; values too.
+		// Directories and values, with and without a trailing slash.
 		{full, "GET", "/", nil, 200, strings.Join(versions(), "\n")},
 		{full, "GET", "", nil, 200, strings.Join(versions(), "\n")},
 		{full, "GET", "/latest", nil, 200, "dynamic\nmeta-data\nuser-data"},
@@ -221,7 +222,7 @@ func TestRequests(t *testing.T) {
 			t.Errorf("%s: the token holds for %q s", what, r.header.Get(ttlHeader))
 		}
 	}
-	// The bare signature is of the document's bytes.
+	// The plain signature covers the bytes of the document.
 	document := do(t, "GET", at[full]+"/latest/dynamic/instance-identity/document").body
 	signature, err := base64.StdEncoding.DecodeString(do(t, "GET", at[full]+"/latest/dynamic/instance-identity/signature").body)
 	if err != nil {
@@ -233,8 +234,8 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// A guest that is slow, or has many connections open, is answered all the same.
-func TestSlowGuest(t *testing.T) {
+// A guest that is slow, or has many connections open, is still served.
+func TestSlowGuestIsServed(t *testing.T) {
 	at := strings.TrimPrefix(start(t, instance(), nil), "http://")
 	open := make([]net.Conn, 255)
 	for k := range open {
@@ -263,7 +264,8 @@ func TestSlowGuest(t *testing.T) {
 	}
 }
 
-// FuzzRequest sends whatever a guest may send, and looks that nothing but well-formed answers of its own instance come back.
+// FuzzRequest sends arbitrary requests, and checks that the guest gets only well-formed responses about its own
+// instance.
 func FuzzRequest(f *testing.F) {
 	for _, s := range []string{
 		"GET / HTTP/1.1\r\nHost: x\r\n\r\n", "PUT /latest/api/token HTTP/1.0\r\nX-Aws-Ec2-Metadata-Token-Ttl-Seconds: 60\r\n\r\n",
@@ -282,7 +284,7 @@ func FuzzRequest(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(b)))
 		if err != nil {
-			return // net/http answers that
+			return // net/http rejects such a request itself
 		}
 		r.RemoteAddr = "10.0.0.5:1234"
 		for _, required := range []bool{true, false} {
@@ -291,15 +293,15 @@ func FuzzRequest(f *testing.F) {
 			s.ServeHTTP(&w, r)
 			switch {
 			case w.status < 200 || w.status >= 500 || w.header.Get("Server") != "EC2ws":
-				t.Errorf("%q is answered %d %v", b, w.status, w.header)
+				t.Errorf("%q got the unexpected response %d %v", b, w.status, w.header)
 			case required && w.status == 200 && r.Method != http.MethodPut && r.Method != http.MethodOptions:
-				t.Errorf("%q is answered without a token", b)
+				t.Errorf("%q was served without a token", b)
 			}
 		}
 	})
 }
 
-// recorder is where an answer goes.
+// recorder records a response.
 type recorder struct {
 	status int
 	header http.Header

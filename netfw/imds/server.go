@@ -49,17 +49,17 @@ type Server struct {
 // Limits for requests. The time limits are generous, because a guest on a busy host may be slow. What a guest can use is
 // limited by its number of connections.
 const (
-	maxHeader    = 16 << 10
-	maxPath      = 2 << 10
-	patience     = time.Minute
-	answerWithin = 10 * time.Second
+	maxHeader         = 16 << 10
+	maxPath           = 2 << 10
+	connectionTimeout = time.Minute
+	responseTimeout   = 10 * time.Second
 )
 
 // New returns a Server.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg}
 	s.http = &http.Server{
-		Handler: s, ReadTimeout: patience, WriteTimeout: 2 * patience, MaxHeaderBytes: maxHeader,
+		Handler: s, ReadTimeout: connectionTimeout, WriteTimeout: 2 * connectionTimeout, MaxHeaderBytes: maxHeader,
 		ErrorLog:    slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 	}
@@ -77,7 +77,7 @@ func Listen(ctx context.Context) (net.Listener, error) {
 	return lc.Listen(ctx, "tcp4", Addr)
 }
 
-// Serve answers requests until Close is called. The listener must limit the number of connections of each guest.
+// Serve handles requests until Close is called. The listener must limit the number of connections of each guest.
 func (s *Server) Serve(l net.Listener) error {
 	err := s.http.Serve(l)
 	if errors.Is(err, http.ErrServerClosed) {
@@ -112,7 +112,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Server", "EC2ws")
 	// When a client closes its sending half of the connection, net/http cancels the request's context, as if the client
 	// were gone. Some clients do so and still wait for the response, such as nc with its input from a pipe.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), answerWithin)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), responseTimeout)
 	defer cancel()
 	r = r.WithContext(ctx)
 	remote, err := netip.ParseAddrPort(r.RemoteAddr)
@@ -233,7 +233,7 @@ func (s *Server) get(w http.ResponseWriter, r *http.Request, inst *Instance, ste
 	}
 	names := t.list(path)
 	if path == "meta-data/public-keys" {
-		// In this folder alone, the list also has the names of the entries.
+		// Only in this directory, the listing also has the names of the entries.
 		for i, k := range inst.Keys {
 			names[i] = fmt.Sprintf("%d=%s", i, k.Name)
 		}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// tree maps the paths of an instance's metadata to functions that return their content. Folders are derived from the
-// paths, so a folder lists exactly the paths that exist.
+// tree maps the paths of an instance's metadata to functions that return their content. Directories are derived from
+// the paths, so a directory lists exactly the paths that exist.
 type tree map[string]func(context.Context) ([]byte, error)
 
 func (t tree) put(path, value string) {
@@ -27,7 +27,7 @@ func (t tree) putOptional(path, value string) {
 	}
 }
 
-// list returns the entries of a folder, or nil if there is no such folder. The empty path is the root.
+// list returns the entries of a directory, or nil if there is no such directory. The empty path is the root.
 func (t tree) list(path string) []string {
 	if path != "" {
 		path += "/"
@@ -189,8 +189,8 @@ func document(v any) ([]byte, error) {
 
 var nameEnd = regexp.MustCompile(`(?m)^(  "\w+"): `)
 
-// moment is the time format of the service.
-const moment = "2006-01-02T15:04:05Z"
+// timeFormat is the time format of the service.
+const timeFormat = "2006-01-02T15:04:05Z"
 
 func (i *Instance) role(t tree, m string, withToken bool) {
 	r := i.Role
@@ -203,7 +203,7 @@ func (i *Instance) role(t tree, m string, withToken bool) {
 			LastUpdated        string
 			InstanceProfileArn string
 			InstanceProfileID  string `json:"InstanceProfileId"`
-		}{"Success", i.Launched.UTC().Format(moment), r.ProfileARN, r.ProfileID})
+		}{"Success", i.Launched.UTC().Format(timeFormat), r.ProfileARN, r.ProfileID})
 	}
 	if r.Credentials == nil {
 		return
@@ -212,7 +212,7 @@ func (i *Instance) role(t tree, m string, withToken bool) {
 		c, err := r.Credentials(ctx, withToken)
 		if errors.Is(err, ErrNotTrusted) {
 			return document(struct{ Code, Message, LastUpdated string }{
-				"AssumeRoleUnauthorizedAccess", "EC2 cannot assume the role " + r.Name + ".", time.Now().UTC().Format(moment),
+				"AssumeRoleUnauthorizedAccess", "EC2 cannot assume the role " + r.Name + ".", time.Now().UTC().Format(timeFormat),
 			})
 		}
 		if err != nil {
@@ -226,7 +226,7 @@ func (i *Instance) role(t tree, m string, withToken bool) {
 			SecretAccessKey string
 			Token           string
 			Expiration      string
-		}{"Success", c.LastUpdated.UTC().Format(moment), "AWS-HMAC", c.AccessKeyID, c.SecretAccessKey, c.Token, c.Expiration.UTC().Format(moment)})
+		}{"Success", c.LastUpdated.UTC().Format(timeFormat), "AWS-HMAC", c.AccessKeyID, c.SecretAccessKey, c.Token, c.Expiration.UTC().Format(timeFormat)})
 	}
 }
 

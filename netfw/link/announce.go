@@ -16,18 +16,19 @@ import (
 	"github.com/vishvananda/netlink"
 )
 
-// A new address is announced several times: a message may be lost, and the former host may still answer for a moment.
+// A new address is announced several times: a message may be lost, and the former host may still reply for a moment.
 const (
 	announcements    = 5
 	announceInterval = 250 * time.Millisecond
 )
 
-// MovedFunc reports whether an address may have moved away. claimed is when another machine last announced it, or zero if none
-// has since this one did.
+// MovedFunc reports whether an address may have moved to another host. claimed is when another host last announced it,
+// or zero if none has since this host did.
 type MovedFunc func(addr netip.Addr, claimed time.Time) bool
 
-// Announcer draws the packets for some addresses to this host, by ARP (RFC 826, RFC 5227). The process answers, not the
-// kernel, so that a host whose server is dead does not claim addresses that have moved. It is safe for concurrent use.
+// Announcer attracts the packets for some addresses to this host, by ARP (RFC 826, RFC 5227). The process replies, not
+// the kernel, so that a host whose process is dead does not claim addresses that have moved. It is safe for concurrent
+// use.
 type Announcer struct {
 	fallback     int // index of the link for addresses that are in no subnet of the host
 	mayHaveMoved MovedFunc
@@ -41,8 +42,9 @@ type Announcer struct {
 	claimed map[netip.Addr]time.Time   // of held addresses; see MovedFunc
 }
 
-// NewAnnouncer returns an Announcer without addresses. It announces each on the link whose subnet contains it, or else on
-// the link with the index fallback. It does not answer for an address while silent says so. The caller closes it.
+// NewAnnouncer returns an Announcer without addresses. It announces each address on the link whose subnet contains it,
+// or else on the link with the index fallback. It does not reply for an address while mayHaveMoved returns true. The
+// caller closes it.
 func NewAnnouncer(ctx context.Context, fallback int, mayHaveMoved MovedFunc) *Announcer {
 	a := &Announcer{fallback: fallback, mayHaveMoved: mayHaveMoved, clients: map[int]*arp.Client{}, held: map[netip.Addr]*arp.Client{},
 		claimed: map[netip.Addr]time.Time{}}
@@ -50,7 +52,7 @@ func NewAnnouncer(ctx context.Context, fallback int, mayHaveMoved MovedFunc) *An
 	return a
 }
 
-// Hold answers for the given addresses and no others, and announces those that are new.
+// Hold makes the Announcer reply for exactly the given addresses, and announces the new ones.
 func (a *Announcer) Hold(want map[netip.Addr]bool) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -113,7 +115,8 @@ func (a *Announcer) claim(addr netip.Addr) *arp.Client {
 	return a.held[addr]
 }
 
-// observe notes the announcement of a held address by another machine, and reports whether a message asks for one.
+// observe records the announcement of a held address by another host, and reports whether the message is a request for
+// a held address.
 func (a *Announcer) observe(c *arp.Client, p *arp.Packet) (isRequest bool, claimed time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -133,7 +136,7 @@ func (a *Announcer) serve(c *arp.Client) {
 			continue
 		}
 		if isRequest, claimed := a.observe(c, p); isRequest && !a.mayHaveMoved(p.TargetIP, claimed) {
-			_ = c.Reply(p, c.HardwareAddr(), p.TargetIP) // the sender asks again
+			_ = c.Reply(p, c.HardwareAddr(), p.TargetIP) // after a failure, the peer repeats its request
 		}
 	}
 }
@@ -147,7 +150,7 @@ func (a *Announcer) announce(addrs []netip.Addr) {
 				continue
 			}
 			if p, err := arp.NewPacket(arp.OperationRequest, c.HardwareAddr(), addr, make(net.HardwareAddr, 6), addr); err == nil {
-				_ = c.WriteTo(p, all) // as if it were lost
+				_ = c.WriteTo(p, all) // a failure is treated like a lost packet
 			}
 		}
 		select {
@@ -158,7 +161,7 @@ func (a *Announcer) announce(addrs []netip.Addr) {
 	}
 }
 
-// Close stops answering.
+// Close stops replying to ARP requests.
 func (a *Announcer) Close() error {
 	a.stop()
 	var err error

@@ -21,7 +21,7 @@ const (
 	ctaNATProto   = 3
 	ctaNATPort    = 1    // CTA_PROTONAT_PORT_MIN
 	ctEstablished = 0x0e // IPS_SEEN_REPLY, IPS_ASSURED, IPS_CONFIRMED
-	tcpBeLiberal  = 0x08 // sequence numbers are not checked; the kernel does not tell those that it has seen
+	tcpBeLiberal  = 0x08 // sequence numbers are not checked, because the kernel does not export them
 )
 
 // Connection is a tracked TCP or UDP connection, with what another host needs to continue it.
@@ -56,8 +56,8 @@ func (n *Namespace) Connections() ([]Connection, error) {
 	return all, nil
 }
 
-// Track makes the kernel track connections that began elsewhere, in place of what it knows of them. A nil namespace means
-// that of the process.
+// Track makes the kernel track connections that began on another host, replacing any existing entries for them. A nil
+// namespace means that of the process.
 func Track(n *Namespace, all []Connection) error {
 	var cfg netlink.Config
 	if n != nil {

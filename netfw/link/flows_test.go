@@ -17,7 +17,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// tracked is a namespace with so many tracked connections, of which every hundredth comes from the address that is returned.
+// tracked returns a namespace with count tracked connections, and the source address of every hundredth one.
 func tracked(tb testing.TB, count int) (*link.Namespace, netip.Addr) {
 	tb.Helper()
 	name := fmt.Sprintf("link-flows-%d-%d", os.Getpid(), count)
@@ -62,7 +62,8 @@ func sources(tb testing.TB, ns *link.Namespace) (all []string) {
 	return all
 }
 
-// The flows of an address end, be it at whatever end, and no others: those that are left are what a look at all would leave.
+// EndFlowsOf deletes the flows that have the address at any end, and no others. The result is the same as that of a
+// full scan.
 func TestEndFlowsOf(t *testing.T) {
 	ns, addr := tracked(t, 1000)
 	for _, a := range []netip.Addr{addr, netip.MustParseAddr("10.2.0.3"), netip.MustParseAddr("10.9.9.9"), netip.MustParseAddr("fd00::1")} {
@@ -82,7 +83,7 @@ func TestEndFlowsOf(t *testing.T) {
 			t.Errorf("%s: %d flows were %d", a, len(left), len(before))
 		}
 	}
-	// What is asked for and not to end stays.
+	// Flows of the address stay if the filter does not select them.
 	before := sources(t, ns)
 	if err := ns.EndFlowsOf([]netip.Addr{netip.MustParseAddr("10.1.0.5")}, func(link.Flow) bool { return false }); err != nil {
 		t.Fatal(err)
@@ -92,7 +93,7 @@ func TestEndFlowsOf(t *testing.T) {
 	}
 }
 
-// BenchmarkEndFlows is what it takes to find that none of 200,000 flows is of an address.
+// BenchmarkEndFlows measures the time to find that none of 200,000 flows has a given address.
 func BenchmarkEndFlows(b *testing.B) {
 	ns, _ := tracked(b, 200_000)
 	none := netip.MustParseAddr("10.9.9.9")

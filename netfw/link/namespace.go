@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Dir is the folder of named namespaces, the same as iproute2's.
+// Dir is the directory of named namespaces, the same as iproute2's.
 const Dir = "/run/netns"
 
 // Namespace is an open network namespace.
@@ -51,7 +51,7 @@ func isNamespace(name string) bool {
 	return unix.Statfs(path(name), &st) == nil && st.Type == nsfsMagic
 }
 
-// EnsureNamespace opens a named namespace. It makes one if there is none.
+// EnsureNamespace opens a named namespace, and creates it if it does not exist.
 func EnsureNamespace(name string) (*Namespace, error) {
 	if !isNamespace(name) {
 		if err := makeNamespace(name); err != nil {
@@ -244,7 +244,7 @@ func set(settings []Sysctl) error {
 func router() []Sysctl {
 	return []Sysctl{
 		{"ipv4/ip_forward", "1"},
-		{"ipv4/ip_early_demux", "0"}, // or a socket is looked for with each packet that is only forwarded
+		{"ipv4/ip_early_demux", "0"}, // avoids a socket lookup for each forwarded packet
 		// A tap gets the settings below "default" when it is moved to the namespace.
 		{"ipv4/conf/default/forwarding", "1"},
 		{"ipv4/conf/default/proxy_arp", "1"},

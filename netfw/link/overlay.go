@@ -105,13 +105,13 @@ func DeleteTunnel(name string, port uint16) error {
 
 func tunnelRule(port uint16) *netlink.Rule {
 	r := netlink.NewRule()
-	r.Priority, r.Table, r.IifName = protocol, int(port), "lo" // not what the host forwards
+	r.Priority, r.Table, r.IifName = protocol, int(port), "lo" // locally generated packets only
 	r.IPProto, r.Dport = unix.IPPROTO_UDP, netlink.NewRulePortRange(port, port)
 	return r
 }
 
-// openToHosts brings up a link in the namespace of the process by which packets come from other hosts, though the routes
-// to their sources lead elsewhere.
+// openToHosts brings up a link in the namespace of the process, and lets it accept packets from other hosts although
+// the routes to their sources use other links.
 func openToHosts(l netlink.Link, alias string) error {
 	name := l.Attrs().Name
 	// The loose reverse path filter overrides a strict one of the host, but only works on a link with an address.
@@ -123,7 +123,7 @@ func openToHosts(l netlink.Link, alias string) error {
 	}), netlink.LinkSetUp(l))
 }
 
-// read reads what an earlier process has left in the kernel.
+// read loads the entries that an earlier process has left in the kernel.
 func (o *Overlay) read() error {
 	o.hosts, o.neighbours, o.routes = map[netip.Addr]bool{}, map[netip.Addr]netip.Addr{}, map[netip.Addr]bool{}
 	entries, err := o.handle.NeighList(o.index, unix.AF_BRIDGE)

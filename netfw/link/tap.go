@@ -18,7 +18,7 @@ var RouterMAC = [6]byte{0x0a, 0xff, 0xff, 0xff, 0xff, 0x01}
 // linkLocalRouter is the router's IPv6 address on every tap.
 var linkLocalRouter = netip.MustParseAddr("fe80::1")
 
-// CreateTap makes a persistent tap in the namespace of the process. It is down. The alias identifies its owner.
+// CreateTap creates a persistent tap in the namespace of the process. It is down. The alias identifies its owner.
 func CreateTap(name, alias string, mtu int) error {
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = name
@@ -128,14 +128,15 @@ func (n *Namespace) EnsureTap(l netlink.Link, guest net.HardwareAddr, hosts []Ho
 		return err
 	}
 	if l.Attrs().Flags&unix.IFF_UP == 0 {
-		// A tap has a queue of its own. Like libvirt, spare its packets a second one; a kernel that refuses is only slower.
+		// A tap has its own queue, so remove the qdisc's queue, as libvirt does. A failure only costs speed.
 		_ = n.Handle.QdiscReplace(&netlink.GenericQdisc{QdiscType: "noqueue",
 			QdiscAttrs: netlink.QdiscAttrs{LinkIndex: l.Attrs().Index, Parent: netlink.HANDLE_ROOT}})
 		if err := n.Handle.LinkSetUp(l); err != nil {
 			return fmt.Errorf("bring up %s: %w", name, err)
 		}
 	}
-	// Answer ARP requests for other hosts without delay. The setting below "default" exists only in the initial namespace.
+	// Reply to ARP requests for other hosts without delay. The setting below "default" exists only in the initial
+	// namespace.
 	if err := n.Do(func() error { return set([]Sysctl{{"ipv4/neigh/" + name + "/proxy_delay", "0"}}) }); err != nil {
 		return err
 	}

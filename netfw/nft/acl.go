@@ -56,7 +56,8 @@ func (s Subnet) equal(o Subnet) bool {
 		slices.Equal(s.Routes, o.Routes)
 }
 
-// Maps from an interface to a chain of its subnet. The source address would not do: some guests may choose it.
+// Maps from an interface to a chain of its subnet. The source address cannot be the key, because guests without the
+// source check may choose it.
 const (
 	aclOut = "acl_out"
 	aclIn  = "acl_in"
@@ -70,7 +71,8 @@ func (t *Table) aclChanges(p *plan, want []Subnet) {
 	}
 }
 
-// compileACLs returns a base chain that runs before that of the groups. Without ACLs there is none, and packets pay nothing.
+// compileACLs returns a base chain that runs before the chain of the security groups. Without ACLs there is no such
+// chain, and so no cost per packet.
 func compileACLs(subnets []Subnet) (u desiredObjects) {
 	if len(subnets) == 0 {
 		return u

@@ -16,8 +16,8 @@ import (
 	"github.com/mdlayher/netlink"
 )
 
-// errNoResponse means that the kernel did not answer in time. It may have committed the transaction.
-var errNoResponse = errors.New("no answer from the kernel")
+// errNoResponse means that the kernel did not respond in time. It may have committed the transaction.
+var errNoResponse = errors.New("no response from the kernel")
 
 // transactionTimeout is the timeout of a transaction. Thousands of chains take some seconds on a busy machine.
 const transactionTimeout = time.Minute
@@ -280,14 +280,14 @@ func (t *Table) dial() (*nftables.Conn, error) {
 	return t.mu.conn, t.mu.socket.SetDeadline(time.Now().Add(transactionTimeout))
 }
 
-// growBuffers enlarges the buffers of a socket for the answers to thousands of messages.
+// growBuffers enlarges the buffers of a socket for the responses to thousands of messages.
 func (t *Table) growBuffers(c *netlink.Conn) error {
 	t.mu.socket = c
 	return errors.Join(c.SetReadBuffer(t.buffer), c.SetWriteBuffer(defaultBuffer))
 }
 
-// closeConn closes the connection after a failed transaction, so that late answers are not taken for those of the next
-// one.
+// closeConn closes the connection after a failed transaction, so that late responses are not mistaken for those of the
+// next transaction.
 func (t *Table) closeConn() {
 	if t.mu.conn != nil {
 		_ = t.mu.conn.CloseLasting()

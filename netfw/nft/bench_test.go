@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/netfw/link"
 )
 
-// namespace makes an empty namespace for a test or benchmark.
+// namespace creates an empty namespace for a test or benchmark.
 func namespace(tb testing.TB) *link.Namespace {
 	tb.Helper()
 	name := fmt.Sprintf("nft-test-%d-%s", pid(), tb.Name())
@@ -40,7 +40,8 @@ func addr(k int) netip.Addr {
 	return netip.AddrFrom4(b)
 }
 
-// firewallWithTaps is a firewall of many taps: each has a group of its own with ten rules, and all are in one.
+// firewallWithTaps returns a firewall with many taps. Each tap has its own group with ten rules, and all taps share one
+// more group.
 func firewallWithTaps(taps int) Firewall {
 	f := Firewall{Uplink: true, Metadata: true, Groups: []Group{{ID: "sg-all", Ingress: tenRules(0), Egress: []Rule{{Protocol: Any, CIDR: netip.MustParsePrefix("0.0.0.0/0")}}}}}
 	for k := range taps {

@@ -151,8 +151,8 @@ func hostOnlyBlocks() []netip.Prefix {
 	return all
 }
 
-// compileBase returns the base of the table: everything that does not depend on individual taps and groups. places is the
-// largest number of groups that a tap has.
+// compileBase returns the base of the table: everything that does not depend on individual taps and groups. slots is
+// the largest number of groups that a tap has.
 func compileBase(f Firewall, slots int) desiredObjects {
 	verdict := func(text string, v expr.Any, m ...match) rule {
 		return rule{text: text, exprs: join(append(m, one(v))...)}
@@ -162,7 +162,7 @@ func compileBase(f Firewall, slots int) desiredObjects {
 	counted := func(key expr.MetaKey, set string) rule {
 		return drops("count in @"+set, match{loadMeta(key), &expr.Lookup{SourceRegister: reg, SetName: set}})
 	}
-	established := accepts("answers", tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED))
+	established := accepts("replies", tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED))
 
 	validMAC := match{loadMeta(expr.MetaKeyIIFNAME), loadTo(regMAC, expr.PayloadBaseLLHeader, 6, 6), &expr.Lookup{SourceRegister: reg, SetName: macAddresses}}
 	from := func(set string, v4 bool) match {
@@ -192,7 +192,7 @@ func compileBase(f Firewall, slots int) desiredObjects {
 		bySlot(expr.MetaKeyOIFNAME, incoming, slots), []rule{counted(expr.MetaKeyOIFNAME, deniedIn)})
 	local := []rule{accepts("loopback", iif("lo"))}
 	if f.Overlay {
-		// Each host applies the groups of its own guest, and passes nothing on for others.
+		// Each host applies the groups of its own guests, and forwards nothing for other hosts.
 		out = append(out, verdict("from another host", returnVerdict(), iif(Overlay)))
 		in = append(in, drops("from another host, to no guest", iif(Overlay)), accepts("to another host", oif(Overlay), iifNot(Uplink)))
 		local = append(local, drops("from another host", iif(Overlay)))
@@ -218,7 +218,7 @@ func compileBase(f Firewall, slots int) desiredObjects {
 		// These services know a guest by its address, so each packet must have its own, also with AnySource.
 		accepts("DNS by UDP, bound", from(bound, true), inSet(resolvers, true, false), toPort(UDP, 53)),
 		accepts("DNS by TCP, bound", from(bound, true), inSet(resolvers, true, false), toPort(TCP, 53)),
-		accepts("answers, bound", from(bound, true), tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)),
+		accepts("replies, bound", from(bound, true), tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED)),
 		accepts("ping", ipv4(), icmp(ICMP, 8, Any)),
 		accepts("ping 6", ipv6(), icmp(ICMPv6, 128, Any)),
 		accepts("router solicitation", ipv6(), icmp(ICMPv6, 133, Any)),

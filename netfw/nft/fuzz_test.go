@@ -19,7 +19,7 @@ func FuzzComment(f *testing.F) {
 	})
 }
 
-// Rules that were brought together allow what they allowed one by one.
+// Merged rules allow exactly what the separate rules allowed.
 func FuzzMerge(f *testing.F) {
 	f.Add([]byte{0, 80, 0, 90, 10, 1, 2, 3, 8, 0, 91, 0, 95, 10, 0, 0, 0, 24}, uint16(85), uint32(0x0a010203))
 	f.Fuzz(func(t *testing.T, b []byte, port uint16, peer uint32) {

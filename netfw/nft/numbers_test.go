@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// Two groups whose sums are the same get different numbers, and keep them over a restart.
-func TestNumbersDiffer(t *testing.T) {
+// Two groups whose ids have the same hash get different numbers, and keep them after a restart.
+func TestGroupsWithEqualHashesGetDifferentNumbers(t *testing.T) {
 	byNumber := map[string]string{}
 	var same []string
 	for k := 0; same == nil; k++ {
@@ -57,7 +57,7 @@ func TestNumbersDiffer(t *testing.T) {
 
 var handle = regexp.MustCompile(`"rule": \{[^{]*"handle": (\d+)`)
 
-// Who joins a group that others are in changes no rule: those that there are keep their handles.
+// Adding an interface to a group that already has members changes no rule: the existing rules keep their handles.
 func TestMembershipTouchesNoRule(t *testing.T) {
 	ns := namespace(t)
 	table := New("test", ns.FD())
@@ -88,7 +88,7 @@ func TestMembershipTouchesNoRule(t *testing.T) {
 	}
 }
 
-// What another version made is replaced by what this one wants.
+// Rules that another version created are replaced by the rules of this version.
 func TestRulesOfAnotherFormatAreReplaced(t *testing.T) {
 	ns := namespace(t)
 	table := New("test", ns.FD())

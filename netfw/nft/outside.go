@@ -107,7 +107,7 @@ const beforeDNAT = -150
 func toHost(o Outside) []rule {
 	rules := []rule{
 		{text: "not from uplinks " + o.Uplinks, exprs: match{loadMeta(expr.MetaKeyIIFNAME), differs([]byte(o.Uplinks)), accept()}},
-		{text: "answers", exprs: join(tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), one(accept()))},
+		{text: "replies", exprs: join(tracked(expr.CtStateBitESTABLISHED|expr.CtStateBitRELATED), one(accept()))},
 	}
 	if o.Cluster != nil {
 		rules = append(rules, o.Cluster.toHosts(o.Services)...)

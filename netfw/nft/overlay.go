@@ -62,7 +62,7 @@ func compilePeer(p Peer) desiredObjects {
 	return u
 }
 
-// Cluster says from whom the host takes VXLAN packets.
+// Cluster lists the hosts from which this host accepts VXLAN packets.
 type Cluster struct {
 	Self netip.Addr
 	Port int
@@ -70,7 +70,7 @@ type Cluster struct {
 	Hosts map[netip.Addr]net.HardwareAddr
 	// Closed are further addresses of the other hosts.
 	Closed []netip.Addr
-	// Tunnel is the only interface by which they may come and go. Empty means any but the uplinks.
+	// Tunnel is the only interface on which VXLAN packets may arrive and leave. Empty means any but the uplinks.
 	Tunnel string
 }
 
@@ -89,7 +89,7 @@ func (c *Cluster) compile() desiredObjects {
 	u := desiredObjects{sets: []object{{inet, hosts}, {inet, hostMACs}}, chains: []chain{
 		{object{inet, "to_hosts"}, &hook{nftables.ChainTypeFilter, nftables.ChainHookOutput, -300, nftables.ChainPolicyAccept}, []rule{
 			{text: fmt.Sprintf("VXLAN at %d is not tracked", c.Port), exprs: join(toPort(UDP, c.Port), one(&expr.Notrack{}))}}}}}
-	if c.Tunnel != "" { // whatever becomes of the routes
+	if c.Tunnel != "" { // even if the routes change
 		u.chains[0].rules = append(u.chains[0].rules, rule{text: fmt.Sprintf("VXLAN at %d only by %s", c.Port, c.Tunnel),
 			exprs: join(toPort(UDP, c.Port), match{loadMeta(expr.MetaKeyOIFNAME), differs(ifname(c.Tunnel)), drop()})})
 	}

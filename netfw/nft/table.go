@@ -33,7 +33,7 @@ type Table struct {
 		uses          refCounts                 // number of units that want an object
 		conn          *nftables.Conn
 		socket        *netlink.Conn // the socket of conn
-		lostResponses int           // number of transactions without an answer
+		lostResponses int           // number of transactions without a response
 
 		subnets   []Subnet
 		aclsStale bool // subnets are not those of the last Apply
@@ -355,8 +355,8 @@ func (t *Table) oneByOne(p *plan, chunk []change) []error {
 	return errs
 }
 
-// transact sends some changes in one transaction. If the kernel's answer is lost, it reads the state from the kernel and
-// tries again.
+// transact sends some changes in one transaction. If the kernel's response is lost, it reads the state from the kernel
+// and tries again.
 func (t *Table) transact(chunk []change) error {
 	const attempts = 4
 	for attempt := 1; ; attempt++ {

@@ -19,7 +19,8 @@ import (
 
 func pid() int { return os.Getpid() }
 
-// ruleset is what the nft tool says of a namespace, in JSON: it cannot read all that was made by netlink as text.
+// ruleset returns the nft tool's listing of a namespace. It uses JSON, because the text form cannot show everything
+// that was created by netlink.
 func ruleset(t *testing.T, ns *link.Namespace) string {
 	t.Helper()
 	out, err := exec.Command("nsenter", "--net="+link.Dir+"/"+ns.Name, "nft", "-j", "list", "ruleset").CombinedOutput()
@@ -36,7 +37,7 @@ func mustApply(t *testing.T, table *Table, f Firewall) {
 	}
 }
 
-// same checks that the kernel has exactly what a table freshly made in another namespace has.
+// same checks that the kernel's state equals that of a table that was freshly loaded in another namespace.
 func same(t *testing.T, table *Table, f Firewall) {
 	t.Helper()
 	added := New("test", second(t).FD())
@@ -93,7 +94,7 @@ func describe(m *kernelState) string {
 	return strings.Join(lines, "\n")
 }
 
-// Whatever way a firewall went, in the end the kernel has what it would have had at once.
+// After any sequence of changes, the kernel has the same state as after loading the final firewall in one step.
 func TestIncrementalChangesEqualAFreshLoad(t *testing.T) {
 	ns := namespace(t)
 	table := New("test", ns.FD())
@@ -159,7 +160,8 @@ func TestLargeLoadIsSplit(t *testing.T) {
 	same(t, table, f)
 }
 
-// With buffers that are too small the answers of the kernel get lost, though it has done what was asked: it is asked what it has.
+// With buffers that are too small, the kernel's responses are lost although it has committed the transaction. The table
+// then reads the kernel's state.
 func TestKernelIsReadAfterALostResponse(t *testing.T) {
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)
@@ -167,27 +169,27 @@ func TestKernelIsReadAfterALostResponse(t *testing.T) {
 	f := firewallWithTaps(150)
 	mustApply(t, table, f)
 	if table.mu.lostResponses == 0 {
-		t.Error("no answer was lost")
+		t.Error("no response of the kernel was lost, so the test proves nothing")
 	}
 	f.Taps = f.Taps[:20]
 	mustApply(t, table, f)
 	same(t, table, f)
 }
 
-// A unit that the kernel refuses is found, and the others are in force.
+// The table identifies a unit that the kernel refuses, and applies the other units.
 func TestRefusedTapFailsClosedAndOthersAreApplied(t *testing.T) {
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)
 	f := firewallWithTaps(4)
 	mustApply(t, table, f)
-	// Taken away behind the table's back: whoever jumps to it cannot be made.
+	// The chain is deleted without the table's knowledge, so the kernel refuses any unit that jumps to it.
 	conn, err := New("test", table.ns).dial()
 	if err != nil {
 		t.Fatal(err)
 	}
 	_ = conn
 	table.mu.Lock()
-	table.mu.kernel.chains[object{inet, "i_sg-bad"}] = nil // believed to be there
+	table.mu.kernel.chains[object{inet, "i_sg-bad"}] = nil // the table believes that the chain exists
 	table.mu.Unlock()
 	f.Groups = append(f.Groups, Group{ID: "sg-bad"})
 	f.Taps[1].Groups = []string{"sg-bad"}
@@ -256,12 +258,12 @@ func TestInvalidFirewallsAreRefused(t *testing.T) {
 		"group with a space": group(Rule{Protocol: TCP, Group: "sg all"}),
 	} {
 		if err := table.Apply(f); !errors.Is(err, ErrInvalid) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: Apply returned %v, want ErrInvalid", name, err)
 		}
 	}
 }
 
-// What is wrong is told again by every Apply, though nothing changed since the last, until it is mended.
+// Every Apply reports an error again until its cause is fixed, even if nothing has changed.
 func TestErrorsAreReportedByEveryApply(t *testing.T) {
 	table := New("test", namespace(t).FD())
 	t.Cleanup(table.Close)

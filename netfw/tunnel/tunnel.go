@@ -60,7 +60,7 @@ func Open(c Config, setUp func() error) (*Tunnel, error) {
 	}
 	t.device = device.NewDevice(dev, conn.NewDefaultBind(), &device.Logger{
 		Verbosef: device.DiscardLogf,
-		// One for each packet to a host that cannot be reached, so not a warning.
+		// This is logged for each packet to an unreachable host, so it is not a warning.
 		Errorf: func(format string, args ...any) { c.Log.Debug("tunnel", "err", fmt.Sprintf(format, args...)) },
 	})
 	if err := errors.Join(t.device.IpcSet(fmt.Sprintf("private_key=%x\nlisten_port=%d\n", key.Bytes(), c.Port)), t.device.Up()); err != nil {
@@ -88,7 +88,7 @@ func (t *Tunnel) key(host netip.Addr) (*ecdh.PrivateKey, error) {
 	return ecdh.X25519().NewPrivateKey(seed)
 }
 
-// SetPeers makes the given hosts, and no others, the peers. Sessions with those that stay go on.
+// SetPeers makes exactly the given hosts the peers. Sessions with the remaining peers continue.
 func (t *Tunnel) SetPeers(hosts []netip.Addr) error {
 	var changes strings.Builder
 	for _, host := range slices.Concat(t.peers, hosts) {

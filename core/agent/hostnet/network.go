@@ -176,8 +176,8 @@ func (h *Network) Join(ctx context.Context, endpoints ...string) error {
 }
 
 // apply adds instances to the host's network or removes them, as membership says, and applies all other changes of the
-// network as well. Calls that come at the same time share one application, since its cost hardly depends on their
-// number. If ctx is done, apply returns early, but the changes are still made.
+// network as well. Concurrent calls share one batch, since its cost hardly depends on their number. If ctx is done,
+// apply returns early, but the changes are still made.
 func (h *Network) apply(ctx context.Context, membership map[string]bool) error {
 	if h.driver == nil {
 		return nil

@@ -22,7 +22,7 @@ import (
 
 const account = "111111111111"
 
-// plan is a cloud's network with the network of one host.
+// plan holds the network service of a cloud and the network of one host.
 type plan struct {
 	testing.TB
 	*Network
@@ -61,8 +61,7 @@ func newHostNetwork(tb testing.TB, nets *network.Service, host Driver) *Network 
 	return a
 }
 
-// launch makes the interfaces of n instances, in some zone, each in the groups that are given. It returns the
-// instances.
+// launch creates the interfaces of n instances in one zone, each in the given groups. It returns the instances.
 func (p *plan) launch(n int, zone string, groups ...string) []string {
 	p.Helper()
 	return p.launchFor(account, n, zone, groups...)
@@ -97,13 +96,13 @@ func (p *plan) allow(group string, port int) {
 	testutil.Must(p, err)
 }
 
-// recorder is a host's network that notes what it is told.
+// recorder is a fake host network that records what is applied to it.
 type recorder struct {
 	Driver
 	mu      sync.Mutex
 	fail    error
 	failFor string        // the one network that fails; empty: all
-	hold    chan struct{} // an application waits for it
+	hold    chan struct{} // Apply blocks on it
 	entered chan struct{}
 	applied []netfw.Network
 	removed []string
@@ -136,7 +135,7 @@ func (r *recorder) Sweep(context.Context) ([]netfw.Leftover, error) { return nil
 
 func (r *recorder) last() netfw.Network { return r.applied[len(r.applied)-1] }
 
-// The host's network is told what changed, all of it and once.
+// Every change is applied to the host's network, exactly once.
 func TestEachChangeIsAppliedOnce(t *testing.T) {
 	r := &recorder{}
 	p := newPlan(t, r)
@@ -162,7 +161,7 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	if in := r.last().Groups[0].Ingress; len(in) != 1 || in[0].From != 80 {
 		t.Errorf("rules %v", in)
 	}
-	// One that is on another host is a remote member, and none when it comes here.
+	// An interface on another host is a remote member of its group, until it moves to this host.
 	apply(map[string]bool{i[2]: true}, 1)
 	if n := r.last(); len(n.Interfaces) != 3 || len(n.Groups[0].Remote) != 0 ||
 		!slices.IsSortedFunc(n.Interfaces, func(a, b netfw.Interface) int {
@@ -170,7 +169,7 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 		}) {
 		t.Errorf("%d interfaces, groups %v", len(n.Interfaces), n.Groups)
 	}
-	// Another address shows, though all else of the interface is said as before.
+	// A change of the source check is applied to that interface only, and the addresses stay the same.
 	nic := p.nets.InterfacesOf(i[0])[0]
 	before := r.last()
 	testutil.Must(p, p.nets.ModifyInterface(ctx, account, nic.ID, network.InterfaceChange{SourceDestCheck: new(false)}))
@@ -178,7 +177,7 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 	for k, n := range r.last().Interfaces {
 		if n.AnySource != (n.ID == nic.ID) || n.Addresses[0] != before.Interfaces[k].Addresses[0] ||
 			n.Addresses[0].IP == (netip.Addr{}) {
-			t.Errorf("%+v", n)
+			t.Errorf("applied interface %+v, want its former address, and AnySource only on %s", n, nic.ID)
 		}
 	}
 
@@ -187,14 +186,14 @@ func TestEachChangeIsAppliedOnce(t *testing.T) {
 		t.Errorf("a failure is told as %v", err)
 	}
 	r.fail = nil
-	apply(nil, 1) // what failed is tried again though nothing changed
+	apply(nil, 1) // a failed Apply is retried although nothing changed
 	apply(map[string]bool{i[0]: false, i[1]: false}, 0)
 	if len(r.removed) != 1 {
 		t.Errorf("removed %v", r.removed)
 	}
 }
 
-// Who waits for an application is served by the next one, together with the others.
+// Callers that arrive during an Apply are all served by the next one.
 func TestWaitingCallersShareOneBatch(t *testing.T) {
 	r := &recorder{hold: make(chan struct{}), entered: make(chan struct{})}
 	p := newPlan(t, r)
@@ -217,7 +216,7 @@ func TestWaitingCallersShareOneBatch(t *testing.T) {
 	for _, id := range i[1:] {
 		join(id)
 	}
-	for joined := 0; joined < 8; { // all wait for the turn after the one that runs
+	for joined := 0; joined < 8; { // all callers wait for the batch after the running one
 		p.next.Lock()
 		if p.next.batch != nil {
 			joined = len(p.next.batch.membershipChanges)
@@ -233,7 +232,7 @@ func TestWaitingCallersShareOneBatch(t *testing.T) {
 	}
 }
 
-// Whoever gives up waiting for an application, were it the one that it was begun for, does not spoil it for the others.
+// A caller that stops waiting does not cancel the batch for the other callers, even if it started the batch.
 func TestBatchOutlivesItsFirstCaller(t *testing.T) {
 	r := &recorder{hold: make(chan struct{}), entered: make(chan struct{})}
 	p := newPlan(t, r)
@@ -267,8 +266,8 @@ func TestBatchOutlivesItsFirstCaller(t *testing.T) {
 	}
 }
 
-// BenchmarkRuleOfMany is what a rule of a group that all are in takes from the call that makes it until the kernel has
-// it, with taps in a namespace behind their firewall, and what a rule of one does.
+// BenchmarkRuleOfMany measures the time from the creation of a rule until the kernel has it, with plugged taps. It does
+// so for a group that contains all interfaces and for a group that contains one.
 func BenchmarkRuleOfMany(b *testing.B) {
 	for _, many := range []int{2000, 5000} {
 		b.Run(fmt.Sprint(many), func(b *testing.B) {
@@ -342,7 +341,7 @@ func BenchmarkRuleOfMany(b *testing.B) {
 	}
 }
 
-// An instance gets off the network whatever is wrong in the VPCs of others, and not when its own fails.
+// An instance is unplugged even if other VPCs fail to apply, but not if its own VPC fails.
 func TestUnplugIgnoresFailuresOfOtherVPCs(t *testing.T) {
 	r := &recorder{}
 	p := newPlan(t, r)
@@ -364,9 +363,9 @@ func TestUnplugIgnoresFailuresOfOtherVPCs(t *testing.T) {
 	}
 }
 
-// TestNamesAndACLs: a guest is called as its launch says, and its host has the ACL of its subnet unless that allows
+// A guest gets the host name that its launch specifies, and its host gets the ACL of its subnet unless that allows
 // everything.
-func TestNamesAndACLs(t *testing.T) {
+func TestHostGetsHostnamesAndSubnetACLs(t *testing.T) {
 	r := &recorder{}
 	p := newPlan(t, r)
 	ctx := t.Context()

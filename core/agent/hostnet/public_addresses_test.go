@@ -44,9 +44,10 @@ const (
 	poolInside  = "100.65.1.0/30"
 )
 
-// TestReleasedAddressNeverReachesFormerOwner draws calls of two tenants, and lets a host apply them late, with invalid
-// parts, with failures and with restarts. After every call, no address in the kernel may belong to another account in
-// the store. After the host has applied the network, the kernel may have nothing that the store has taken away.
+// TestReleasedAddressNeverReachesFormerOwner makes random calls as two tenants, and lets a host apply them late, with
+// invalid parts, with failures and with restarts. After every call, no address in the kernel may belong to another
+// account in the store. After the host has applied the network, the kernel may have nothing that was removed from the
+// store.
 func TestReleasedAddressNeverReachesFormerOwner(t *testing.T) {
 	if !inPrivateNamespace(t) {
 		return
@@ -112,7 +113,7 @@ func inPrivateNamespace(t *testing.T) bool {
 	return false
 }
 
-// faultyNetwork is the real network of a host. It spoils what it is told to apply.
+// faultyNetwork wraps the real network of a host and injects faults into what is applied.
 type faultyNetwork struct {
 	*netfw.Host
 	fault string
@@ -152,7 +153,7 @@ type addressWorld struct {
 	tenants []*tenant
 	net     *faultyNetwork
 	running map[string]bool // instances that the host is to have on its network
-	flips   map[string]bool // changes of running that the host has not been told
+	flips   map[string]bool // changes of running that the host has not seen yet
 	history []string
 }
 

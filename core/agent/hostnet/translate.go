@@ -93,7 +93,8 @@ func translateACL(acl *network.ACL) (out netfw.ACL) {
 	return out
 }
 
-// addResourceName tells the resolver the name with the id of an interface's instance, if it is to know it.
+// addResourceName adds to the resolver the name that contains the id of an interface's instance, if that name is
+// enabled.
 func addResourceName(n *netfw.Network, e *network.Interface) {
 	if e.Attachment != nil && e.Attachment.ResourceNameA {
 		n.Records = append(n.Records,

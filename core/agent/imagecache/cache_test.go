@@ -27,8 +27,8 @@ func (f *fakeObjects) Get(context.Context, string) (io.ReadCloser, int64, error)
 	return io.NopCloser(strings.NewReader(f.body)), int64(len(f.body)), nil
 }
 
-// An image is fetched once, however many ask; one that is not what it was is refused and not kept; what nobody needs
-// goes.
+// An image is fetched once for any number of callers. A corrupt image is refused and not kept. Unused images are
+// pruned.
 func TestCacheFetchesOnceVerifiesAndPrunes(t *testing.T) {
 	sum := sha256.Sum256([]byte("image"))
 	blob := records.Blob{Key: "k", Size: 5, SHA256: hex.EncodeToString(sum[:])}
@@ -54,7 +54,7 @@ func TestCacheFetchesOnceVerifiesAndPrunes(t *testing.T) {
 				return
 			}
 			if data, err := os.ReadFile(path); string(data) != "image" {
-				t.Errorf("%q, %v", data, err)
+				t.Errorf("the cached file has %q, error %v; want \"image\"", data, err)
 			}
 		})
 	}

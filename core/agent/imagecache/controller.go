@@ -86,7 +86,7 @@ func (c *Controller) Run(ctx context.Context) {
 // Enqueue has the warm image of an image checked. An urgent call ends a backoff.
 func (c *Controller) Enqueue(id ImageID, urgent bool) { c.warmImages.Enqueue(id, urgent) }
 
-// FastRestoresChanged has the copies of the snapshots with fast restore checked.
+// FastRestoresChanged schedules a check of the local copies of snapshots with fast restore.
 func (c *Controller) FastRestoresChanged() { c.fastRestores.AddNow(controller.Singleton{}) }
 
 // EnqueueAll enqueues the fast restores, and the images that are warm or are to be warmed.

@@ -127,8 +127,8 @@ func (s *Store) awaitWarm(ctx context.Context, img *records.Image, console strin
 	return errNotWaiting
 }
 
-// CopyWarmDisk copies the disk of a warm image to pathOf the root volume of an instance that has never run. It returns
-// the directory of the warm image, or "" if no warm image fits the instance. The caller holds the root volume's lock.
+// CopyWarmDisk copies the disk of a warm image to the root volume of an instance that has never run. It returns the
+// directory of the warm image, or "" if no warm image fits the instance. The caller holds the root volume's lock.
 func (s *Store) CopyWarmDisk(
 	ctx context.Context, i *records.Instance, pathOf func(*records.Volume) string,
 ) (string, error) {

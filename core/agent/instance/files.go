@@ -18,8 +18,8 @@ type Files interface {
 	// warm image to start from, or "". The caller holds the locks of the volumes.
 	prepare(ctx context.Context, i *records.Instance, spec *hypervisor.Spec) (warm string, err error)
 
-	// plugDisk gives a running VM a volume, and unplugDisk takes one away. The caller of unplugDisk holds the volume's
-	// lock.
+	// plugDisk attaches a volume to a running VM, and unplugDisk detaches one. The caller of unplugDisk holds the
+	// volume's lock.
 	plugDisk(ctx context.Context, i *records.Instance, d records.Disk) error
 	unplugDisk(ctx context.Context, instance string, d records.Disk) error
 	// holdsVolume reports whether a volume is in its instance's directory, where older versions kept it. keepVolume

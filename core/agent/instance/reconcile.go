@@ -24,8 +24,8 @@ import (
 //
 // Invariants:
 //
-//  1. The record says what is desired, and the hypervisor says what is. The queue only names instances to look at, so
-//     losing the queue loses nothing: an agent that starts enqueues every instance that is not as desired.
+//  1. The record holds the desired state, and the hypervisor reports the actual state. The queue only names instances
+//     to check, so losing the queue loses nothing: an agent that starts enqueues every instance that is not as desired.
 //  2. Every step can be repeated. Two facts that neither the record nor the hypervisor can tell are kept as marker
 //     files: that a VM may have only part of its memory (restoringPath), and that a VM was an end of a migration
 //     (migratedPath).
@@ -124,7 +124,7 @@ func (c *Controller) checkRunning(ctx context.Context, i *records.Instance, m *h
 	}
 	if m.State == hypervisor.StatePaused {
 		switch m.Reason {
-		case hypervisor.ReasonUser: // the server ended between start and resume, or an administrator suspended the VM
+		case hypervisor.ReasonUser: // the agent exited between start and resume, or an administrator suspended the VM
 			return c.start(ctx, i, m)
 		case hypervisor.ReasonIOError:
 			err := controller.Idle(ctx, func() error {
@@ -272,7 +272,7 @@ func UserMessage(err error) string {
 	case errors.Is(err, hypervisor.ErrInvalid):
 		return "The virtual machine cannot be run on this host"
 	case errors.Is(err, hypervisor.ErrUnavailable):
-		return "The hypervisor of the host does not answer"
+		return "The hypervisor of the host does not respond"
 	case errors.Is(err, hostnet.ErrFailed):
 		return "The network of the virtual machine could not be set up"
 	case errors.Is(err, syscall.ENOSPC):

@@ -32,7 +32,7 @@ func (st *Store) plugDisk(ctx context.Context, i *records.Instance, d records.Di
 	return st.cfg.Hypervisor.AttachDisk(ctx, i.ID, disk)
 }
 
-// unplugDisk asks a guest to release a volume, and takes it away if that is forced.
+// unplugDisk asks a guest to release a volume, and removes the volume anyway if the detachment is forced.
 func (st *Store) unplugDisk(ctx context.Context, instance string, d records.Disk) error {
 	within := func(limit time.Duration, f func(ctx context.Context, name, serial string) error) error {
 		ctx, cancel := context.WithTimeout(ctx, limit)

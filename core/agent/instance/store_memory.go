@@ -89,7 +89,7 @@ func (st *Store) writeMemory(ctx context.Context, i *records.Instance, file *hyp
 func (st *Store) readMemory(ctx context.Context, spec *hypervisor.Spec) (err error) {
 	file := &hypervisor.Disk{Path: st.memoryPath(spec.Name), Format: hypervisor.QCOW2, Key: spec.Disks[0].Key}
 	dev, err := image.Open(ctx, file)
-	// the tool of a server that was killed may still have it
+	// a tool that a killed agent started may still have it open
 	for try := 0; err != nil && try < 20 && controller.Sleep(ctx, time.Second); try++ {
 		dev, err = image.Open(ctx, file)
 	}

@@ -24,7 +24,7 @@ type roleCredentials struct {
 }
 
 // role returns the role that the profile of an instance has now, or nil. A later profile of the same name does not
-// count: nobody was asked whether its role may be passed.
+// count, because passing its role was never authorized.
 func (src *Source) role(ctx context.Context, i *records.Instance) *imds.Role {
 	if i.Profile == nil {
 		return nil

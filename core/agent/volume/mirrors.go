@@ -72,8 +72,8 @@ func (c *Controller) SyncMirror(ctx context.Context, v *records.Volume) error {
 	return c.cfg.Files.syncMirror(ctx, v)
 }
 
-// handOver gives a volume that no VM has open to its mirror host. It gives way to whoever needs the volume, and is then
-// tried again.
+// handOver gives a volume that no VM has open to its mirror host. It yields to any caller that needs the volume, and is
+// then retried.
 func (c *Controller) handOver(ctx context.Context, v *records.Volume) error {
 	if open, err := openFiles(ctx, c.cfg.Hypervisor, v.Instance, v.ID); err != nil || len(open) > 0 {
 		return cmp.Or(err, fmt.Errorf("%s is still in use", v.ID))

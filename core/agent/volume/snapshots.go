@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/hypervisor"
 )
 
-// freeze gives the unfrozen snapshot of a volume its instant, together with the others of its group. off says that the
-// guest was shut down for it.
+// freeze fixes the point in time of a volume's unfrozen snapshot, together with the other snapshots of its group. off
+// says that the guest was shut down for the snapshot.
 func (c *Controller) freeze(ctx context.Context, v *records.Volume, off bool) error {
 	f := v.Unfrozen()
 	if f == nil || f.WhenOff && !off && v.Instance != "" {
@@ -100,8 +100,8 @@ func (c *Controller) reconcileSnapshots(ctx context.Context, id string) error {
 	return c.cfg.Files.storeSnapshot(ctx, s, v.PendingSnapshots[0])
 }
 
-// merge merges the frozen layers that no pending snapshot needs into the lowest, and returns what is left. It gives way
-// to whoever needs the volume, and is then tried again.
+// merge merges the frozen layers that no pending snapshot needs into the lowest layer, and returns what is left. It
+// yields to any caller that needs the volume, and is then retried.
 func (c *Controller) merge(ctx context.Context, v *records.Volume) (*stack, error) {
 	ctx, yield := context.WithCancel(ctx)
 	defer yield()
@@ -124,7 +124,7 @@ func (c *Controller) merge(ctx context.Context, v *records.Volume) (*stack, erro
 // yieldPause is how long an interrupted fill leaves the lock of its volume to the caller that asked for it.
 const yieldPause = 200 * time.Millisecond
 
-// fill copies the blocks that a volume lacks from its snapshot. It gives way to whoever needs the volume.
+// fill copies the blocks that a volume lacks from its snapshot. It yields to any caller that needs the volume.
 func (c *Controller) fill(ctx context.Context, v *records.Volume) error {
 	if v.FillState() == records.FillNone || v.Error != "" {
 		return nil

@@ -83,7 +83,8 @@ func (st *Store) openExport(ctx context.Context, volume string) (nbd.Export, err
 	return export{r, st, v}, st.reporter.reportStall(ctx, v, err)
 }
 
-// export is the snapshot of a volume. It tells the owner what its readers only see as an I/O error.
+// export serves the snapshot of a volume. It reports to the owner the failures that its readers see only as an I/O
+// error.
 type export struct {
 	*chunk.Reader
 	store  *Store
@@ -142,7 +143,7 @@ type layer struct {
 // Size is more than any layer needs, since an export cannot grow.
 func (*layer) Size() int64 { return 1 << 47 }
 
-// Extent says that all is data; the format of the file knows better.
+// Extent reports the whole range as data; the file format knows where the holes are.
 func (*layer) Extent(_ context.Context, _, limit int64) (int64, bool, error) { return limit, true, nil }
 
 func (l *layer) Read(_ context.Context, p []byte, offset int64) error {

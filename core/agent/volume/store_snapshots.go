@@ -47,8 +47,8 @@ func (st *Store) storeSnapshot(ctx context.Context, s *stack, f records.Freeze) 
 		return st.cfg.Compute.Snapshots.FailSnapshot(ctx, f.Snapshot, errLost.Msg)
 	}
 	d.ReadOnly = true
-	// Layers are merged from the bottom up. So if the one that the last snapshot began is there, the layers from that
-	// one on hold all that was written since.
+	// Layers are merged from the bottom up. So if the layer that the last snapshot began still exists, it and the
+	// layers above it hold all that was written since.
 	parent := ""
 	if s.LastSnapshot.Layer > s.Bottom && slices.Contains(s.numbers, s.LastSnapshot.Layer) {
 		parent = s.LastSnapshot.Snapshot

@@ -26,16 +26,16 @@ type Objects interface {
 	Open(ctx context.Context, who iam.Principal, bucket, key string) (body io.ReadCloser, size int64, err error)
 }
 
-// Inspector examines and converts the files of disk images. The server in cmd implements it with the tools of the
+// Inspector examines and converts the files of disk images. The program in cmd implements it with the tools of the
 // hypervisor.
 type Inspector interface {
-	// Inspect returns the format and the virtual size of the disk image in a local file. It returns a DiskError if
-	// machines cannot run from the image.
+	// Inspect returns the format and the virtual size of the disk image in a local file. It returns a DiskError if VMs
+	// cannot run from the image.
 	Inspect(ctx context.Context, path string) (format string, virtual int64, err error)
-	// Convert writes the disk image from to the file to, compactly and in a format that machines run from. It returns
+	// Convert writes the disk image from to the file to, compactly and in a format that VMs can run from. It returns
 	// that format.
 	Convert(ctx context.Context, from, to string) (format string, err error)
-	// Open opens a disk image that machines run from, for the blocks that hold data.
+	// Open opens a disk image that VMs can run from, to read the blocks that hold data.
 	Open(ctx context.Context, path string) (chunk.Source, error)
 	// Pack converts the disk image from, whose format is have, to a file of the format want: qcow2, raw, vmdk or vhd.
 	Pack(ctx context.Context, from, have, to, want string) error

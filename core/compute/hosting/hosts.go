@@ -71,7 +71,7 @@ func (s *Service) HostBooted(ctx context.Context, id, bootID string) error {
 	return s.changeHost(ctx, id, func(h *records.Host) { h.BootID = bootID })
 }
 
-// CordonHost says whether a host is closed for further instances. It ends a drain; moves that have begun go on.
+// CordonHost sets whether a host is closed to further instances. It ends a drain; moves that have begun continue.
 func (s *Service) CordonHost(ctx context.Context, id string, closed bool) error {
 	return s.changeHost(ctx, id, func(h *records.Host) { h.Cordoned, h.Draining = closed, false })
 }
@@ -85,7 +85,7 @@ func (s *Service) DrainHost(ctx context.Context, id string, again bool) error {
 	})
 }
 
-// RemoveHost says that a host is off for good. Once its lease has ended, instances that cannot be recovered are
+// RemoveHost records that a host is permanently off. Once its lease has ended, instances that cannot be recovered are
 // stopped.
 func (s *Service) RemoveHost(ctx context.Context, id string) error {
 	return s.changeHost(ctx, id, func(h *records.Host) { h.Removed, h.Address = true, "" })

@@ -11,9 +11,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// A host of a cluster holds a lease by writing its row again and again. It counts the length from before it sends the
-// commit, the coordinator from after it has seen it, and a quarter longer. No two clocks are compared. A host that
-// never had a lease, such as a single machine, is never lost.
+// A host of a cluster holds a host lease by rewriting its row periodically. The host measures the lease from before it
+// sends the commit. The coordinator measures it from after it has seen the commit, and adds a quarter. So no two clocks
+// are compared. A host that never had a lease, such as a single node, is never lost.
 
 // hostTick is how often the coordinator looks at the hosts, and idleTick how often while none has a lease.
 const hostTick, idleTick = 500 * time.Millisecond, 5 * time.Second
@@ -89,8 +89,8 @@ func (m *leaseMonitor) reconcile(ctx context.Context, _ controller.Singleton) (c
 	return controller.Result{AgainAfter: hostTick}, nil
 }
 
-// SetHostState makes a host up, or down with a problem. It does nothing if the lease was over when observed was read,
-// or has ended since: a host that was lost must first end the machines that were taken from it.
+// SetHostState marks a host as up, or as down with a problem. It does nothing if the lease was over when observed was
+// read, or has ended since: a host that was lost must first destroy the VMs of the instances that were taken from it.
 func (s *Service) SetHostState(ctx context.Context, observed *records.HostUsage, problem string) error {
 	return s.changeHost(ctx, observed.ID, func(h *records.Host) {
 		if observed.Expired || h.LostAt != observed.LostAt {

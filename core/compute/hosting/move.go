@@ -83,8 +83,8 @@ func (s *Service) FinishMove(ctx context.Context, observed *records.Instance) er
 	})
 }
 
-// FailMove says that an instance cannot move as it is. A running one is stopped, moved and started, and keeps its
-// addresses. Another one stays where it is until its host is drained again.
+// FailMove records that an instance cannot move in its present state. A running instance is stopped, moved and started,
+// and keeps its addresses. Any other instance stays where it is until its host is drained again.
 func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why string) error {
 	return s.updateInstance(ctx, observed, func(tx *records.Tx, i *records.Instance) (bool, error) {
 		from, err := records.GetHost(tx.View, i.Host)
@@ -111,7 +111,7 @@ func (s *Service) FailMove(ctx context.Context, observed *records.Instance, why 
 	})
 }
 
-// drainBatch is the most rows that one call of drainVolumes writes, roughly.
+// drainBatch is the approximate maximum number of rows that one call of drainVolumes writes.
 const drainBatch = 300
 
 // RetryMove makes sure that no FinishMove for observed takes effect from now on.
@@ -122,7 +122,8 @@ func (s *Service) RetryMove(ctx context.Context, observed *records.Instance) err
 	})
 }
 
-// drainVolumes sends the detached volumes of a host away. The host of a mirrored volume sees to it by itself.
+// drainVolumes moves the detached volumes of a host to other hosts. The host of a mirrored volume hands that volume
+// over by itself.
 func drainVolumes(tx *records.Tx, host string) error {
 	return records.Scan(tx.View, records.VolumePrefix, func(_ []byte, d *records.Volume) error {
 		if d.Host != host || d.Instance != "" || d.Mirrored || d.Moving || len(tx.Batch.Ops) > drainBatch {

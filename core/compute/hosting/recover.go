@@ -47,7 +47,7 @@ func (s *Service) hostReconciler() func(context.Context, string) (controller.Res
 }
 
 const (
-	hostUnreachable = "The host of the instance does not answer"
+	hostUnreachable = "The host of the instance does not respond"
 	hostRemoved     = "The host of the instance was lost for good"
 )
 

@@ -106,7 +106,7 @@ func (s *Service) VolumeCreated(ctx context.Context, observed *records.Volume, p
 			d.PromoteMirror(true)
 			return nil
 		}
-		// It may have been away and come back.
+		// The volume may have moved to another host and back.
 		if problem != "" && d.PlacementEpoch != observed.PlacementEpoch && !d.Creating {
 			return nil
 		}

@@ -91,8 +91,8 @@ type Part struct {
 	Body io.Reader
 }
 
-// AddImage makes an image of the parts that next returns, until next returns io.EOF. If there is a kernel, with or
-// without an initrd, machines boot it directly. If there is no disk, machines get an empty root volume. The image is
+// AddImage creates an image from the parts that next returns, until next returns io.EOF. If there is a kernel, with or
+// without an initrd, VMs boot it directly. If there is no disk, instances get an empty root volume. The image is
 // available when AddImage returns.
 func (s *Service) AddImage(
 	ctx context.Context, account string, sp Spec, next func() (Part, error),
@@ -198,8 +198,8 @@ func (s *Service) nameIsFree(ctx context.Context, account, name string) error {
 // leaves out zeros: most of a large disk is zeros.
 const maxRaw = 256 << 20
 
-// convertDisk converts the file of a disk image of any known format to a format that machines run from, and calls
-// store with that file. It sets the size and the format of img. It returns the original format.
+// convertDisk converts the file of a disk image of any known format to a format that VMs can run from, and calls store
+// with that file. It sets the size and the format of img. It returns the original format.
 func (s *Service) convertDisk(
 	ctx context.Context, img *records.Image, path string, store func(path string) error,
 ) (original string, err error) {

@@ -231,7 +231,7 @@ type CopyImageInput struct {
 	Tags, SnapshotTags tags.Set
 }
 
-// CopyImage makes an image of copies of another one's snapshots, and returns its id.
+// CopyImage creates an image from copies of another image's snapshots, and returns its id.
 func (s *Service) CopyImage(ctx context.Context, who iam.Principal, in *CopyImageInput) (id string, err error) {
 	sp := Spec{Name: in.Name, Description: in.Description}
 	if err := sp.check(); err != nil {

@@ -16,7 +16,7 @@ const WarmType = "t3.nano"
 
 const (
 	maxWarmImages = 16       // of an account
-	maxWarmMiB    = 16 << 10 // the machine that warms an image is not counted against the capacity of its host
+	maxWarmMiB    = 16 << 10 // the VM that warms an image is not counted against the capacity of its host
 )
 
 // EnableFastLaunch asks hosts to keep an image warm, for instances with the processors and the memory of a type.
@@ -64,7 +64,7 @@ func (s *Service) EnableFastLaunch(
 	return out, err
 }
 
-// DisableFastLaunch lets the next instances of an image boot. Those that run are not affected.
+// DisableFastLaunch makes later instances of an image boot normally. Running instances are not affected.
 func (s *Service) DisableFastLaunch(ctx context.Context, account, id string) error {
 	return s.changeImage(ctx, "compute.DisableFastLaunch", account, id, func(
 		_ kv.View, b *kv.Batch, img *records.Image,

@@ -321,7 +321,7 @@ func (s *Service) DeleteUnused(ctx context.Context) error {
 }
 
 // neededBlobs returns the keys of the objects that instances, images and pending copies need, and the ids of the images
-// that volumes lie on.
+// that back volumes.
 func neededBlobs(v kv.View) (map[string]bool, error) {
 	needed := map[string]bool{}
 	add := func(blobs ...records.Blob) error {

@@ -151,8 +151,8 @@ func (m MetadataOptions) OrDefault(img *Image) MetadataOptions {
 	return m
 }
 
-// HasAllPorts reports whether the machine has a port for every volume that an instance can have. Each port makes a
-// start slower and takes memory of the host, so the small types go without.
+// HasAllPorts reports whether the VM has a port for every volume that an instance can have. Each port slows the start
+// and takes memory of the host, so the small instance types have fewer.
 func (i *Instance) HasAllPorts() bool { return i.MemoryMiB >= 2048 }
 
 // Attachment returns the attachment of a volume, or nil.

@@ -15,8 +15,8 @@ type GroupInTx struct {
 	Revision kv.Index
 }
 
-// Neighbors returns the hosts that a further instance should go to, and those that it must not. A partition keeps to
-// its hosts, so that some are left for the others.
+// Neighbors returns the hosts that a further instance of the group should be placed on, and the hosts that it must
+// avoid. A partition prefers the hosts that it already uses, so that hosts are left for the other partitions.
 func (g *PlacementGroup) Neighbors(partition int) (near, avoid []string) {
 	for _, at := range g.Places {
 		if g.Strategy == "spread" || at.Partition != partition {

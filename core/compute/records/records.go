@@ -80,7 +80,7 @@ type Instance struct {
 	Placement   Placement `msg:"pg,omitzero"`
 	Fenced      bool      `msg:"fe,omitempty"` // its guest runs only while its host has a lease
 	MoveTo      string    `msg:"mt,omitempty"` // the host that it is moving to
-	MoveNumber  uint32    `msg:"mu,omitempty"` // tells one move from the next
+	MoveNumber  uint32    `msg:"mu,omitempty"` // distinguishes one move from the next
 	MoveError   string    `msg:"me,omitempty"` // why it could not move, for the operator
 	FailedDrain int64     `msg:"fd,omitempty"` // the Host.DrainedAt of a drain that does not try it again
 	Restart     bool      `msg:"rt,omitempty"` // it is stopping only to move
@@ -202,23 +202,23 @@ type Image struct {
 	FastLaunch *FastLaunch `msg:"fl,omitempty"`
 }
 
-// FastLaunch says for which machines hosts keep an image warm.
+// FastLaunch says for which VM configurations hosts keep an image warm.
 type FastLaunch struct {
 	Type        string `msg:"t"`
 	VCPUs       int    `msg:"v"`
 	MemoryMiB   int    `msg:"m"`
-	RequestedAt int64  `msg:"a"` // unix milliseconds; tells one request from the next
+	RequestedAt int64  `msg:"a"` // unix milliseconds; distinguishes one request from the next
 	State       string `msg:"s"`
 	Problem     string `msg:"p,omitempty"`
 	Changed     int64  `msg:"c"`
 }
 
-// Source lists the objects of the system's bucket that a machine boots from. Instances keep a copy of it, so that they
-// can start after their image was deregistered.
+// Source lists the objects of the system's bucket that a VM boots from. Instances keep a copy of it, so that they can
+// start after their image was deregistered.
 type Source struct {
 	Disk   Blob   `msg:"d"`
 	Format string `msg:"f,omitempty"` // format of Disk: qcow2 or raw
-	// If present, machines boot it, with Initrd, instead of the boot loader on the disk.
+	// If present, VMs boot it, with Initrd, instead of the boot loader on the disk.
 	Kernel  Blob   `msg:"k"`
 	Initrd  Blob   `msg:"i"`
 	Cmdline string `msg:"c,omitempty"`
@@ -268,7 +268,7 @@ type Location struct {
 	Size   int64  `msg:"s,omitempty"`
 }
 
-// Host is a machine that runs instances.
+// Host is the record of a host, which runs instances.
 type Host struct {
 	ID           string   `msg:"id"`
 	Zones        []string `msg:"az"`
@@ -279,7 +279,7 @@ type Host struct {
 	VCPUs        int64    `msg:"vc"` // that instances may use in total, with overcommit
 	MemoryMiB    int64    `msg:"mm"`
 	BootID       string   `msg:"bi,omitempty"` // the kernel's boot ID
-	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single machine
+	Address      string   `msg:"ad,omitempty"` // IP address for other hosts; empty on a single node
 	// Its other IPv4 addresses, which the other hosts close to their guests.
 	OtherAddresses []string `msg:"fa,omitempty"`
 

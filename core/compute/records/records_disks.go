@@ -24,7 +24,7 @@ type Volume struct {
 	Key        SealedKey `msg:"ky"`
 	Instance   string    `msg:"in,omitempty"` // the instance that it is attached to; empty if it is available
 
-	MultiAttach    bool     `msg:"ma,omitempty"` // it is one raw file, which several machines can write
+	MultiAttach    bool     `msg:"ma,omitempty"` // it is one raw file, which several VMs can write
 	OtherInstances []string `msg:"ot,omitempty"` // the further instances that it is attached to
 
 	// The groups are flattened: their fields are keys of the volume's own map.

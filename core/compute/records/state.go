@@ -164,20 +164,20 @@ type ObservationKind uint8
 // The observations.
 const (
 	ObservedRunning    ObservationKind = iota + 1 // the guest runs, since the start that Boot numbers
-	ObservedStopped                               // the machine stopped as requested
+	ObservedStopped                               // the VM stopped as requested
 	ObservedShutdown                              // the guest shut itself down
 	ObservedCrashed                               // the guest or its emulator crashed
-	ObservedDestroyed                             // something other than the agent destroyed the machine
-	ObservedFailed                                // the machine cannot be started
+	ObservedDestroyed                             // something other than the agent destroyed the VM
+	ObservedFailed                                // the VM cannot be started
 	ObservedRebooted                              // the reboots up to Reboots are done
 	ObservedGone                                  // nothing of the instance is left on the host
-	ObservedHibernated                            // the machine stopped as requested, and its memory is saved
+	ObservedHibernated                            // the VM stopped as requested, and its memory is saved
 	// The guest was shut down for the image that Text names, and is as desired again.
 	ObservedImaged
 	ObservedFenced // the guest stops when the lease of its host ends
 )
 
-// Observation is what a host reports of an instance's machine.
+// Observation is a host's report about the VM of an instance.
 type Observation struct {
 	Kind    ObservationKind
 	Host    string // that reports; ignored if the instance has left it
@@ -224,7 +224,7 @@ func (i *Instance) Observe(now time.Time, s Observation) (changed bool) {
 	return i.observeStopped(now, s)
 }
 
-// observeStopped is the transition for observations that the machine does not run.
+// observeStopped is the transition for observations that the VM does not run.
 func (i *Instance) observeStopped(now time.Time, s Observation) bool {
 	switch i.State {
 	case Stopping:

@@ -9,8 +9,8 @@ import (
 	"github.com/aureole-cloud/aureole/core/errs"
 )
 
-// Every call and every observation in every state: where it leads, or what EC2 says of it.
-func TestStateMachine(t *testing.T) {
+// For every call and every observation in every state, the test checks the next state or EC2's error.
+func TestInstanceStateTransitionsMatchEC2(t *testing.T) {
 	now := time.Unix(1700000000, 0)
 	const refused = "IncorrectInstanceState"
 	calls := map[string]func(*Instance) (bool, error){
@@ -51,7 +51,7 @@ func TestStateMachine(t *testing.T) {
 	}
 }
 
-func TestObservations(t *testing.T) {
+func TestObservationsChangeTheInstanceState(t *testing.T) {
 	now := time.Unix(1700000000, 0)
 	for _, tc := range []struct {
 		name    string

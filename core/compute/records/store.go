@@ -76,7 +76,7 @@ type Quotas struct {
 	Volumes   int64
 }
 
-// DefaultQuotas returns the quotas of a server without configured ones.
+// DefaultQuotas returns the quotas that apply if none are configured.
 func DefaultQuotas() Quotas { return Quotas{Instances: 10_000, VCPUs: 20_000, Volumes: 20_000} }
 
 // eachHost calls f with all hosts, which it must not change.
@@ -124,7 +124,7 @@ func (s *Store) View(ctx context.Context, f func(kv.View) error) error {
 	return errors.Join(f(v), v.Close())
 }
 
-// CheckHypervisor returns an error if this cloud cannot run machines.
+// CheckHypervisor returns an error if this cloud cannot run VMs.
 func (s *Store) CheckHypervisor() error {
 	if s.cfg.Disabled == nil {
 		return nil

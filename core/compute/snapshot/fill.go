@@ -159,7 +159,7 @@ func (s *Service) copyBlocks(ctx context.Context, p *records.Snapshot, key chunk
 	return errors.Join(err, diskfile.Remove(path))
 }
 
-// ImportFile makes the map of a snapshot from a local disk image that machines can run from.
+// ImportFile creates the map of a snapshot from a local disk image that VMs can run from.
 func (s *Service) ImportFile(ctx context.Context, id string, key chunk.Key, path string) error {
 	return s.chunks.Upload(ctx, id, "", key, s.UploadProgress(ctx, id), func(bool) (chunk.Source, error) {
 		blocks, err := s.inspector.Open(ctx, path)

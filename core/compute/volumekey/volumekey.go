@@ -79,7 +79,7 @@ func (s *Service) useKey(ctx context.Context, who iam.Principal, name, action, i
 			kms.Use{Principal: &who, Action: action, Via: "ec2", Context: map[string]string{"aws:ebs:id": id}})
 	}
 	if kms.Foreign(who.AccountID, name) && (errs.ReasonOf(err) == kms.NotFound || errs.KindOf(err) == errs.Denied) {
-		// Nobody learns which keys another account has.
+		// The error does not reveal which keys another account has.
 		err = &errs.E{Kind: errs.Denied, Msg: "The caller is not allowed to use the KMS key.", Err: err}
 	}
 	return key, keyError(err)

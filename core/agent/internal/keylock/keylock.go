@@ -43,7 +43,7 @@ func (l *Locks) Acquire(ctx context.Context, yield func(), names ...string) (rel
 	}, nil
 }
 
-// try takes all the locks, or returns one that is in the way. Nobody waits while holding one, so there is no deadlock.
+// try takes all the locks, or returns one that is held. No caller waits while holding a lock, so there is no deadlock.
 func (l *Locks) try(mine *lock, names []string) *lock {
 	l.mu.Lock()
 	defer l.mu.Unlock()
