@@ -40,7 +40,7 @@ type Call struct {
 	Connections        []netfw.Connection
 }
 
-func playMember() error {
+func playHost() error {
 	s, m := rpc.NewServer(), &HostRPC{}
 	if err := s.Register(m); err != nil {
 		return err

@@ -174,7 +174,7 @@ const (
 func playRole(role string) error {
 	ctx := context.Background()
 	if role == roleHost {
-		return playMember()
+		return playHost()
 	}
 	if role == rolePlain {
 		return playPlain(ctx)

@@ -119,7 +119,7 @@ func TestMovesReleaseAllCapacity(t *testing.T) {
 	moves := 0
 	for range 2000 {
 		i, h := res.Instances[random.IntN(6)], fmt.Sprint("host-", 1+random.IntN(3))
-		// Otherwise the host acts on its stale view.
+		// One time in four, the host acts on a stale record.
 		if now, err := c.Instance(ctx, account, i.ID); err == nil && random.IntN(4) > 0 {
 			if now.Host != i.Host {
 				moves++
