@@ -26,7 +26,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const partitions = 16
 
-// rig is devices with blobs, a file that stands for the store, and a repository.
+// rig has devices with blobs, a file that stands for the store, and a repository.
 type rig struct {
 	t       *testing.T
 	devices []blobpool.Device
@@ -134,12 +134,13 @@ func (r *rig) check(m *backup.Manifest, want map[blobref.Ref][]byte) {
 	}
 }
 
-// TestIncremental: the second backup writes only what is new, each is whole, and removing the first takes nothing from the second.
-func TestIncremental(t *testing.T) {
+// TestSecondBackupWritesOnlyNewData checks that the second backup writes only new data, that each backup is complete, and that removing
+// the first does not affect the second.
+func TestSecondBackupWritesOnlyNewData(t *testing.T) {
 	r := newRig(t, 2)
 	r.put(300, 20_000)
 	r.put(2, 5<<20)
-	big := r.put(1, 37<<20) // of several pieces
+	big := r.put(1, 37<<20) // needs several pieces
 	first := r.backup()
 	before := maps(r.bodies)
 	for _, d := range r.devices {
@@ -177,7 +178,8 @@ func maps(m map[blobref.Ref][]byte) map[blobref.Ref][]byte {
 	return c
 }
 
-// TestInterruptedBackupIsHarmless: what a backup wrote before it was cut off is no backup, harms none, and is not written again.
+// TestInterruptedBackupIsHarmless checks that the files of an interrupted backup do not count as a backup, damage no
+// other backup, and are not written again.
 func TestInterruptedBackupIsHarmless(t *testing.T) {
 	r := newRig(t, 1)
 	r.put(20, 5<<20)
@@ -200,8 +202,9 @@ func TestInterruptedBackupIsHarmless(t *testing.T) {
 	}
 }
 
-// TestDamage: a flipped bit, a cut and a missing file are found in every kind of file, and named; the next backup writes anew what is missing.
-func TestDamage(t *testing.T) {
+// TestDamagedFilesAreFoundAndWrittenAgain checks that a flipped bit, a truncation and a missing file are found and reported for every kind of file,
+// and that the next backup writes the missing data again.
+func TestDamagedFilesAreFoundAndWrittenAgain(t *testing.T) {
 	r := newRig(t, 1)
 	r.put(50, 20_000)
 	m := r.backup()
@@ -223,7 +226,7 @@ func TestDamage(t *testing.T) {
 		for _, bad := range [][]byte{flipped, content[:len(content)-1], nil} {
 			testutil.Must(t, os.Remove(path))
 			if bad == nil && strings.Contains(path, "/backups/2") {
-				break // no backup any more
+				break // the backup no longer exists
 			}
 			if bad != nil {
 				testutil.Must(t, os.WriteFile(path, bad, 0o600))
@@ -247,8 +250,9 @@ func TestDamage(t *testing.T) {
 	r.check(m, r.bodies)
 }
 
-// TestDamagedReplicas: a copy that does not verify is replaced by another device's; without one the blob is named, and the others are there.
-func TestDamagedReplicas(t *testing.T) {
+// TestBackupFallsBackToAGoodReplica checks that a damaged replica is replaced by the replica on another device. A blob without a good
+// replica is reported, and the other blobs are backed up.
+func TestBackupFallsBackToAGoodReplica(t *testing.T) {
 	r := newRig(t, 2)
 	refs := r.put(8, 1<<20)
 	for i, d := range r.devices {
@@ -281,7 +285,7 @@ func damage(t *testing.T, d *blob.Device, ref blobref.Ref) {
 	testutil.Must(t, err)
 	h, err := d.Hold()
 	testutil.Must(t, err)
-	dir, err := h.Snapshot("damage") // its links lead to the device's own files
+	dir, err := h.Snapshot("damage") // its hard links refer to the device's own files
 	h.Release()
 	testutil.Must(t, err)
 	files, err := filepath.Glob(filepath.Join(dir, "segments", "*"))
@@ -297,14 +301,14 @@ func damage(t *testing.T, d *blob.Device, ref blobref.Ref) {
 	testutil.Must(t, errors.Join(err, f.Close(), os.RemoveAll(dir)))
 }
 
-func TestKeys(t *testing.T) {
+func TestSealedKeysNeedThePassphrase(t *testing.T) {
 	sealed, err := backup.Seal("correct horse", []byte("secret"))
 	testutil.Must(t, err)
 	if bytes.Contains(sealed, []byte("secret")) {
 		t.Error("not sealed")
 	}
 	if plain, err := backup.Unseal("correct horse", sealed); err != nil || string(plain) != "secret" {
-		t.Errorf("%q %v", plain, err)
+		t.Errorf("Unseal = %q, %v; want the secret", plain, err)
 	}
 	if _, err := backup.Unseal("wrong", sealed); !errors.Is(err, backup.ErrPassphrase) {
 		t.Errorf("wrong passphrase: %v", err)
@@ -318,16 +322,16 @@ func TestKeys(t *testing.T) {
 	}
 }
 
-func TestForeignDirectory(t *testing.T) {
+func TestForeignDirectoryIsRefused(t *testing.T) {
 	dir := t.TempDir()
 	testutil.Must(t, os.WriteFile(filepath.Join(dir, "holiday.jpg"), nil, 0o600))
 	if _, err := backup.NewDirectory(dir); err == nil || !strings.Contains(err.Error(), "holiday.jpg") {
-		t.Errorf("%v", err)
+		t.Errorf("NewDirectory with a foreign file: %v, want an error that names the file", err)
 	}
 }
 
-// TestNewerFormat: nothing is done beside backups of a later version.
-func TestNewerFormat(t *testing.T) {
+// TestNewerFormatIsRefused checks that a repository with backups of a newer version is not changed.
+func TestNewerFormatIsRefused(t *testing.T) {
 	r := newRig(t, 1)
 	m := r.backup()
 	f, err := backup.NewDirectory(r.target)

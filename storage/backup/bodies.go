@@ -11,21 +11,21 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// alone is the size from which on a blob has pieces of its own: they are the same whatever lies around it, so that a backup that was cut off
-// need not write them again.
+// alone is the minimum size of a blob that gets pieces of its own. These pieces do not depend on the neighboring blobs,
+// so they need not be written again after an interrupted backup.
 const alone = 4 << 20
 
-// mostWaiting bounds the entries of the index that wait for the hash of the piece under way.
+// mostWaiting is the maximum number of index entries that wait for the hash of the current piece.
 const mostWaiting = 1 << 16
 
-// AddBodies adds the blobs of all devices, each once, in the order of their partitions. A copy that is damaged is replaced by that of another
-// device; a blob without a good one is left out, see [Writer.Lost].
+// AddBodies adds the blobs of all devices, each once, in the order of their partitions. If a replica is damaged, the
+// replica on another device is used. A blob without a good replica is left out; see [Writer.Lost].
 func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
 	b := bodies{w: w, devices: devices}
 	if w.prev != nil {
 		b.old.repo, b.old.chunks = w.repo, w.prev.Index
 	}
-	// Small partitions are listed together, because a device of another machine takes a call for each listing.
+	// Small partitions are listed together, because each listing of a device on another node takes a call.
 	for p, span := 0, 1; p < partitions; {
 		before, end := w.m.Blobs, min(p+span, partitions)
 		if err := b.partitions(blobref.Partition(p), blobref.Partition(end)); err != nil {
@@ -45,7 +45,7 @@ func (w *Writer) AddBodies(devices []blobpool.Device, partitions int) error {
 	return context.Cause(w.ctx)
 }
 
-// Lost tells why a blob was left out; nil when it was not.
+// Lost returns the reason why a blob was left out, or nil if it was not.
 func (w *Writer) Lost(id blobref.ID) error { return w.lost[id] }
 
 // bodies is the state of AddBodies.
@@ -53,14 +53,14 @@ type bodies struct {
 	w       *Writer
 	devices []blobpool.Device
 
-	old  cursor // the index of the backup before
-	last *Entry // of old, not passed yet
+	old  cursor // the index of the previous backup
+	last *Entry // the current entry of old
 	done bool   // old is at its end
 
-	buf   *[]byte // the piece under way
-	piece *Hash   // that its locations point at
+	buf   *[]byte // the piece that is being filled
+	piece *Hash   // hash of that piece, to which its locations point
 
-	open    []Entry   // of the chunk under way
+	open    []Entry   // entries of the chunk that is being filled
 	full    [][]Entry // chunks that wait for the hash of the piece
 	waiting int       // entries in full
 }
@@ -96,7 +96,7 @@ func (b *bodies) partitions(from, to blobref.Partition) error {
 	return nil
 }
 
-// add adds one blob, of which there are several copies.
+// add adds one blob, given all of its replicas.
 func (b *bodies) add(copies []found) error {
 	ref := copies[0].ref
 	old, err := b.before(ref)
@@ -115,18 +115,18 @@ func (b *bodies) add(copies []found) error {
 	if at == nil {
 		b.w.m.Blobs--
 		b.w.m.Bytes -= ref.Size
-		return nil // lost
+		return nil // the blob is lost
 	}
 	return b.enter(Entry{Ref: ref, owner: owner, at: at})
 }
 
-// before is the entry of the backup before, if all its pieces are still there.
+// before returns the blob's entry in the previous backup, if all its pieces still exist.
 func (b *bodies) before(ref blobref.Ref) (*Entry, error) {
 	for !b.done {
 		if b.last == nil {
 			e, err := b.old.next(b.w.ctx)
 			if errors.Is(err, ErrDamaged) {
-				// What cannot be looked up is written again; the old backup stays as damaged as it is.
+				// Blobs that cannot be looked up are written again. The previous backup is not repaired.
 				b.done = true
 				return nil, nil
 			}
@@ -157,7 +157,7 @@ func (b *bodies) before(ref blobref.Ref) (*Entry, error) {
 	return nil, nil
 }
 
-// read puts a blob into pieces. Without a good copy it returns nil and remembers why.
+// read copies a blob into pieces. If there is no good replica, it returns nil and records the reason.
 func (b *bodies) read(copies []found) (at []location, owner int, err error) {
 	w, ref := b.w, copies[0].ref
 	if err := w.pace(int(ref.Size) + 1); err != nil {
@@ -199,7 +199,7 @@ func (b *bodies) read(copies []found) (at []location, owner int, err error) {
 	return nil, 0, nil
 }
 
-// copy goes on with the body where the copy before ended.
+// copy reads the body from a device, beginning where the read of the previous replica ended.
 func (b *bodies) copy(d blobpool.Device, ref blobref.Ref, to *packed, owner int64) error {
 	r, err := d.Open(b.w.ctx, ref)
 	if err != nil {
@@ -211,7 +211,7 @@ func (b *bodies) copy(d blobpool.Device, ref blobref.Ref, to *packed, owner int6
 	return err
 }
 
-// packed writes into the piece under way, and the next ones, and notes where.
+// packed is a writer that appends to the current piece and the following pieces, and records the locations.
 type packed struct {
 	b   *bodies
 	at  []location
@@ -247,7 +247,7 @@ func (p *packed) Write(data []byte) (int, error) {
 	return total, nil
 }
 
-// seal ends the piece under way. All complete chunks of the index know their pieces then.
+// seal completes the current piece. Afterwards all complete chunks of the index know the hashes of their pieces.
 func (b *bodies) seal() error {
 	if b.buf != nil {
 		buf := b.buf
@@ -279,7 +279,8 @@ func (b *bodies) enter(e Entry) error {
 	return nil
 }
 
-// flushIndex writes the complete chunks. No piece is under way, or it belongs to a blob that is not entered yet.
+// flushIndex writes the complete chunks. The current piece must be empty, or belong to a blob that is not in the index
+// yet.
 func (b *bodies) flushIndex() error {
 	for _, entries := range b.full {
 		if len(entries) == 0 {

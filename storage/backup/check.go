@@ -9,7 +9,7 @@ import (
 	"slices"
 )
 
-// need calls fn for each piece that a backup is made of, some more than once.
+// need calls fn for each piece that a backup consists of, for some pieces more than once.
 func (r *Repository) need(ctx context.Context, m *Manifest, fn func(h Hash, length int64)) error {
 	for _, f := range m.Files {
 		for _, h := range f.Pieces {
@@ -34,15 +34,15 @@ func (r *Repository) need(ctx context.Context, m *Manifest, fn func(h Hash, leng
 	return nil
 }
 
-// Report is what Verify found.
+// Report is the result of Verify.
 type Report struct {
 	Backups int
 	Files   int64 // read
 	Bytes   int64
-	Damage  []error // one for each damaged or missing file, naming it and the backups that need it
+	Damage  []error // an error for each damaged or missing file, with its name and the backups that need it
 }
 
-// Verify reads every file that the backups are made of, those whose ID begins with id, and compares it with its name.
+// Verify reads every file of the backups whose ID begins with id, and compares the hash of its content with its name.
 func (r *Repository) Verify(ctx context.Context, id string, pace func(context.Context, int) error) (*Report, error) {
 	all, err := r.List(ctx)
 	if err != nil {
@@ -51,7 +51,7 @@ func (r *Repository) Verify(ctx context.Context, id string, pace func(context.Co
 	rep := new(Report)
 	type use struct {
 		by     []string
-		length int64 // that the index expects
+		length int64 // length that the index expects
 	}
 	uses := make(map[Hash]*use)
 	partial := false // an index cannot be read, so not all pieces of its backup are known
@@ -75,7 +75,7 @@ func (r *Repository) Verify(ctx context.Context, id string, pace func(context.Co
 			}
 			u.length = max(u.length, length)
 		})
-		if err != nil && !errors.Is(err, ErrDamaged) { // a damaged chunk is met again below
+		if err != nil && !errors.Is(err, ErrDamaged) { // a damaged chunk is reported below
 			return nil, err
 		}
 		partial = partial || err != nil
@@ -120,8 +120,8 @@ func (r *Repository) Verify(ctx context.Context, id string, pace func(context.Co
 	return rep, nil
 }
 
-// forgetDamaged removes from have the pieces that Verify has marked and that are still damaged, so that a backup writes them
-// again. It deletes the marks of the others.
+// forgetDamaged removes from have the pieces that Verify has marked and that are still damaged, so that a backup writes
+// them again. It deletes the marks of the other pieces.
 func (r *Repository) forgetDamaged(ctx context.Context, have map[Hash]int64) error {
 	return r.target.List(ctx, damagedDir, func(name string, _ int64) error {
 		var h Hash
@@ -136,12 +136,12 @@ func (r *Repository) forgetDamaged(ctx context.Context, have map[Hash]int64) err
 				return err
 			}
 		}
-		_ = r.target.Delete(ctx, name) // if it stays, the next backup reads the piece once more
+		_ = r.target.Delete(ctx, name) // if the mark stays, the next backup reads the piece once more
 		return nil
 	})
 }
 
-// join names a few of many.
+// join formats a list of IDs, and shortens it if it is long.
 func join(ids []string) string {
 	const few = 3
 	s := ""
@@ -157,15 +157,15 @@ func join(ids []string) string {
 	return s
 }
 
-// Pruned is what Prune removed.
+// Pruned describes what Prune has removed.
 type Pruned struct {
 	Backups []string
 	Files   int64
 	Bytes   int64
 }
 
-// Prune removes all backups but those that keep returns true for, and every file that none of the others refers to. Backups that cannot be
-// read are removed only when keep says so; while one stays, nothing is.
+// Prune removes the backups for which keep returns false, and every file that no remaining backup refers to. keep also
+// decides about backups that cannot be read; while such a backup is kept, nothing is removed.
 func (r *Repository) Prune(ctx context.Context, keep func(Listed) bool) (_ *Pruned, err error) {
 	ctx, unlock, err := r.target.Lock(ctx)
 	if err != nil {
@@ -192,7 +192,7 @@ func (r *Repository) Prune(ctx context.Context, keep func(Listed) bool) (_ *Prun
 			return nil, fmt.Errorf("%w: nothing was removed, since what backup %s needs is not known", err, l.ID)
 		}
 	}
-	// The manifests first: a backup that lost a file must not look like one.
+	// Remove the manifests first, so that a backup that has lost a file is never listed.
 	for _, l := range drop {
 		if err := r.target.Delete(ctx, l.name); err != nil {
 			return nil, fmt.Errorf("backup: remove %s: %w", l.name, err)

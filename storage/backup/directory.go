@@ -22,7 +22,7 @@ type Directory struct{ dir string }
 
 var _ Target = (*Directory)(nil)
 
-// NewDirectory makes a target of a folder, which need not exist yet. A folder with other content is refused.
+// NewDirectory returns the target for a directory, which need not exist yet. It refuses a directory with other content.
 func NewDirectory(dir string) (*Directory, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -32,7 +32,7 @@ func NewDirectory(dir string) (*Directory, error) {
 		switch e.Name() {
 		case "LOCK", "tmp", "lost+found", manifestDir, damagedDir, dataDir:
 		default:
-			return nil, fmt.Errorf("backup: %s is no folder of backups: it holds %q; name an empty one", dir, e.Name())
+			return nil, fmt.Errorf("backup: %s is not a backup directory: it holds %q; name an empty one", dir, e.Name())
 		}
 	}
 	return &Directory{dir}, nil
@@ -76,10 +76,10 @@ func (f *Directory) Put(_ context.Context, name string, data []byte) (err error)
 	return syncDir(filepath.Dir(path))
 }
 
-// readBack compares what the device has with what was written. The pages are dropped from memory first, so that the device is asked; they
-// are dropped afterwards too, since others need the memory more.
+// readBack compares the data on disk with the data that was written. It drops the pages from the page cache first, so
+// that the disk is really read. It drops them afterwards too, because other work needs the memory more.
 func readBack(f *os.File, want []byte) error {
-	drop := func() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) } // a hint
+	drop := func() { _ = unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED) } // only a hint, so errors do not matter
 	drop()
 	defer drop()
 	buf := make([]byte, 256<<10)
@@ -104,7 +104,7 @@ func (f *Directory) Get(_ context.Context, name string) ([]byte, error) {
 	if err == nil && len(data) > maxPiece {
 		err = fmt.Errorf("it has more than %d bytes", maxPiece)
 	}
-	_ = unix.Fadvise(int(r.Fd()), 0, 0, unix.FADV_DONTNEED) // a hint
+	_ = unix.Fadvise(int(r.Fd()), 0, 0, unix.FADV_DONTNEED) // only a hint, so errors do not matter
 	return data, err
 }
 
@@ -142,7 +142,7 @@ func (f *Directory) Delete(_ context.Context, name string) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// Lock implements Target. The kernel drops the lock with the process.
+// Lock implements Target. The kernel releases the lock when the process ends.
 func (f *Directory) Lock(ctx context.Context) (context.Context, func() error, error) {
 	if err := mkdirSynced(f.dir); err != nil {
 		return nil, nil, fmt.Errorf("backup: %w", err)
@@ -158,13 +158,13 @@ func (f *Directory) Lock(ctx context.Context) (context.Context, func() error, er
 		}
 		return nil, nil, fmt.Errorf("backup: lock %s: %w", f.dir, err)
 	}
-	if err := os.RemoveAll(f.path("tmp")); err != nil { // of those that were cut off
+	if err := os.RemoveAll(f.path("tmp")); err != nil { // left by interrupted backups
 		return nil, nil, errors.Join(fmt.Errorf("backup: %w", err), l.Close())
 	}
 	return ctx, l.Close, nil
 }
 
-// mkdirSynced makes a folder with its parents, durably.
+// mkdirSynced creates a directory and its parents durably.
 func mkdirSynced(dir string) error {
 	if _, err := os.Stat(dir); err == nil {
 		return nil

@@ -1,23 +1,25 @@
-// Package backup keeps backups of a store and its blobs in a folder or a bucket: the format, how it is written, read, checked and
-// cleaned up. docs/backup-format.md describes the files.
+// Package backup keeps backups of a store and its blobs in a directory or a bucket. It defines the format, and writes,
+// reads, verifies and prunes backups. docs/backup-format.md describes the files.
 //
 // # Guarantees
 //
-//   - A backup exists once its manifest does, which is written last: what was cut off before that is no backup, and harms none.
-//   - Every file is named after the SHA-256 of its content. Nothing is handed out that does not match its name, and a file once
-//     written never changes.
-//   - What an earlier backup has is not written again: files of the store by name, size and time, bodies by the id of their blob.
+//   - A backup exists once its manifest does, which is written last. The files of a backup that was interrupted before
+//     that do not count as a backup, and damage no other backup.
+//   - Every file is named after the SHA-256 of its content. Content that does not match its name is never returned, and
+//     a file never changes after it was written.
+//   - Data that an earlier backup has is not written again. Files of the store are recognized by name, size and time,
+//     and bodies by the ID of their blob.
 //   - [Repository.Prune] removes a file only when no backup that stays refers to it.
-//   - Memory does not grow with the number of blobs, but for 40 bytes for each file of the repository.
+//   - Memory use does not grow with the number of blobs, except for 40 bytes for each file of the repository.
 //
-// # What it needs
+// # Requirements
 //
-// Snapshots that do not change while they are read ([blob.OpenSnapshot], a checkpoint of the store), and a [Target] that takes files
-// whole or not at all.
+// The package needs snapshots that do not change while they are read ([blob.OpenSnapshot], a checkpoint of the store),
+// and a [Target] that writes files atomically.
 //
-// # What it may not know
+// # Dependencies
 //
-// What the store and the blobs mean, where snapshots come from, and the protocol of a target.
+// The package does not know what the store and the blobs mean, where snapshots come from, or the protocol of a target.
 package backup
 
 import (
@@ -25,19 +27,19 @@ import (
 	"fmt"
 )
 
-// The classes of failure. Callers test them with errors.Is.
+// The errors of this package. Use errors.Is to test for them.
 var (
-	// ErrDamaged: a file of the backup is missing or its content is not what was written. The text names it.
+	// ErrDamaged means that a file of the backup is missing or has changed. The message names the file.
 	ErrDamaged = errors.New("backup is damaged")
-	// ErrNewerFormat: the backup was written by a newer version of the program.
+	// ErrNewerFormat means that a newer version of the program has written the backup.
 	ErrNewerFormat = errors.New("backup has a newer format than this program knows")
-	// ErrNoBackup: there is no such backup.
+	// ErrNoBackup means that the backup does not exist.
 	ErrNoBackup = errors.New("no such backup")
-	// ErrInUse: another backup or prune is at work on the target.
+	// ErrInUse means that another backup or prune is running on the target.
 	ErrInUse = errors.New("another backup or prune is at work there")
-	// ErrFull: there is no space left where the backup goes.
+	// ErrFull means that the target has no free space.
 	ErrFull = errors.New("no space left for the backup")
-	// ErrPassphrase: the passphrase does not open the keys.
+	// ErrPassphrase means that the passphrase does not decrypt the keys.
 	ErrPassphrase = errors.New("the passphrase does not open the keys of the backup")
 )
 

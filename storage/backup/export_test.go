@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// PutManifest writes a manifest as it is.
+// PutManifest writes a manifest without validating it.
 func PutManifest(ctx context.Context, t Target, created time.Time, data []byte) error {
 	return t.Put(ctx, manifestName(created, data), data)
 }

@@ -11,23 +11,25 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// The index of a backup tells where the bodies of its blobs lie. It is a list of entries in the order of (partition, id), cut into chunks
-// behind ids that end in certain bits, so that a chunk without changes is the same piece in the next backup:
+// The index of a backup says where the bodies of its blobs are. It is a list of entries sorted by (partition, id). It
+// is cut into chunks after IDs that end in certain bits, so that an unchanged chunk is the same piece in the next
+// backup:
 //
 //	chunk   magic | version | number of pieces | their hashes | entries to the end
 //	entry   id | partition | size | length of the owner note | number of extents | extents
 //	extent  number of the piece | offset | length
 //
-// Numbers are varints. The extents of an entry together are its owner note, then its body.
+// Numbers are varints. Concatenated, the extents of an entry are the blob's back reference (the owner note) followed by
+// its body.
 const (
 	indexMagic   = "AUBI"
 	indexVersion = 1
 
-	cutMask    = 1<<13 - 1 // of the id's last bits: a chunk has 8192 entries on average
+	cutMask    = 1<<13 - 1 // applied to the last bits of an ID, so a chunk has 8192 entries on average
 	maxExtents = 1 << 10
 )
 
-// location is where a part of a blob lies. The piece is known by its hash once it is complete.
+// location says where a part of a blob is. The hash of the piece is known once the piece is complete.
 type location struct {
 	piece          *Hash
 	offset, length int64
@@ -36,7 +38,7 @@ type location struct {
 // Entry is a blob of a backup.
 type Entry struct {
 	Ref   blobref.Ref
-	owner int // bytes of the owner note, before the body
+	owner int // bytes of the back reference, before the body
 	at    []location
 }
 
@@ -51,7 +53,7 @@ func compare(a, b blobref.Ref) int {
 	return bytes.Compare(a.ID[:], b.ID[:])
 }
 
-// cuts reports whether a chunk ends behind the blob.
+// cuts reports whether a chunk ends after the blob.
 func cuts(id blobref.ID) bool { return binary.BigEndian.Uint16(id[14:])&cutMask == 0 }
 
 func encodeChunk(entries []Entry) []byte {
@@ -138,7 +140,7 @@ func (d *decoder) number(most int64) int64 {
 	return int64(v)
 }
 
-// count reads how many things of at least size bytes follow.
+// count reads the number of following elements, each of which has at least size bytes.
 func (d *decoder) count(size int) int { return int(d.number(int64(len(d.rest) / size))) }
 
 func (d *decoder) bytes(n int) []byte {

@@ -10,22 +10,23 @@ import (
 	"golang.org/x/crypto/argon2"
 )
 
-// How the keys of a server are in a backup.
+// The ways in which a backup can contain the keys of a server.
 const (
-	KeysSealed = "sealed" // by a passphrase
+	KeysSealed = "sealed" // encrypted with a passphrase
 	KeysNone   = "none"   // left out
-	KeysClear  = "clear"  // as they are
+	KeysClear  = "clear"  // not encrypted
 )
 
-// Keys tells how the keys of the server are kept.
+// Keys describes how a backup contains the keys of the server.
 type Keys struct {
 	Method string `json:"method"`
 	Pieces []Hash `json:"pieces,omitempty"`
-	Check  string `json:"check,omitempty"` // tells the right node key from another without telling it
+	Check  string `json:"check,omitempty"` // identifies the node key without revealing it
 }
 
-// Sealed keys: magic | version | time | memory | threads | salt | nonce | ciphertext and tag. What comes before the nonce is
-// authenticated. The key is made of the passphrase by Argon2id (RFC 9106), the cipher is AES-256-GCM.
+// The format of sealed keys: magic | version | time | memory | threads | salt | nonce | ciphertext and tag. The fields
+// before the nonce are authenticated. The key is derived from the passphrase with Argon2id (RFC 9106), and the cipher
+// is AES-256-GCM.
 const (
 	sealMagic   = "AUBK"
 	sealVersion = 1
@@ -35,7 +36,8 @@ const (
 	nonceSize  = 12
 )
 
-// The second choice of RFC 9106: 64 MiB, three passes, four lanes. The memory is the exponent of so many KiB.
+// The second recommended option of RFC 9106: 64 MiB, three passes, four lanes. The memory is given as the base-2
+// logarithm of the number of KiB.
 const (
 	sealTime    = 3
 	sealMemory  = 16
@@ -58,7 +60,7 @@ func Seal(passphrase string, plain []byte) ([]byte, error) {
 	return aead.Seal(out, out[sealHeader:sealHeader+nonceSize], plain, out[:sealHeader:sealHeader]), nil
 }
 
-// Unseal decrypts what Seal made; ErrPassphrase.
+// Unseal decrypts the output of Seal. If the passphrase is wrong, the error is ErrPassphrase.
 func Unseal(passphrase string, sealed []byte) ([]byte, error) {
 	if len(sealed) < sealHeader+nonceSize || string(sealed[:len(sealMagic)]) != sealMagic {
 		return nil, fmt.Errorf("%w: keys: unknown form", ErrDamaged)

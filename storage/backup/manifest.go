@@ -25,8 +25,8 @@ type Manifest struct {
 	Created time.Time `json:"created"` // when the snapshot was taken
 	Program string    `json:"program,omitempty"`
 
-	Server  json.RawMessage `json:"server"`            // what the caller keeps of the server's identity
-	Source  string          `json:"source"`            // names the store: its files are told apart by name only within it
+	Server  json.RawMessage `json:"server"`            // the server's identity, in a format that the caller chooses
+	Source  string          `json:"source"`            // identifies the store; names of files are unique only within one store
 	Files   []File          `json:"files"`             // of the store
 	Index   []Hash          `json:"index"`             // chunks of the index of blobs, in order
 	Keys    Keys            `json:"keys"`              // the keys of the server
@@ -34,7 +34,7 @@ type Manifest struct {
 
 	Blobs    int64 `json:"blobs"`
 	Bytes    int64 `json:"bytes"`    // of the store's files and the bodies
-	NewBytes int64 `json:"newBytes"` // of them, those that no earlier backup had
+	NewBytes int64 `json:"newBytes"` // the part of Bytes that no earlier backup had
 
 	id string
 }
@@ -47,13 +47,13 @@ type File struct {
 	Pieces   []Hash    `json:"pieces"`
 }
 
-// ID names the backup: its time and the beginning of its hash.
+// ID returns the ID of the backup: its time and the beginning of its hash.
 func (m *Manifest) ID() string { return m.id }
 
 // Complete reports whether the backup has every body that its records refer to.
 func (m *Manifest) Complete() bool { return len(m.Missing) == 0 }
 
-// manifestName is the file of a manifest with that content.
+// manifestName returns the file name for a manifest with the given content.
 func manifestName(created time.Time, data []byte) string {
 	return manifestDir + "/" + created.UTC().Format(timeFormat) + "-" + Hash(sha256.Sum256(data)).String() + ".json"
 }
@@ -69,7 +69,7 @@ func idOf(name string) string {
 // Listed is a backup, or a manifest that cannot be read.
 type Listed struct {
 	ID       string
-	Manifest *Manifest // nil with Err
+	Manifest *Manifest // nil if Err is set
 	Err      error     // ErrDamaged or ErrNewerFormat
 
 	name string
@@ -111,7 +111,7 @@ func (r *Repository) manifest(ctx context.Context, name string) (*Manifest, erro
 		return nil, damaged(name, "its content is not what was written")
 	}
 	var f struct {
-		Format int `json:"format"` // first: the rest of a newer one may mean anything
+		Format int `json:"format"` // decoded first, because the other fields of a newer format may have another meaning
 	}
 	if err := json.Unmarshal(data, &f); err != nil {
 		return nil, damaged(name, "%v", err)
@@ -129,7 +129,8 @@ func (r *Repository) manifest(ctx context.Context, name string) (*Manifest, erro
 	return m, nil
 }
 
-// Find returns the backup whose ID begins with id, or the newest one when id is empty. It never passes over a damaged one in silence.
+// Find returns the backup whose ID begins with id, or the newest backup if id is empty. It never silently skips a
+// damaged backup.
 func (r *Repository) Find(ctx context.Context, id string) (*Manifest, error) {
 	all, err := r.List(ctx)
 	if err != nil {

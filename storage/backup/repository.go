@@ -11,18 +11,18 @@ import (
 	"strings"
 )
 
-// Target is where a repository lies. Names are relative paths with slashes.
+// Target is the storage of a repository. Names are relative paths with slashes.
 type Target interface {
-	// Put writes a file, durably, whole or not at all, and checks that it arrived as it was sent.
+	// Put writes a file durably and atomically, and checks that it was stored unchanged.
 	Put(ctx context.Context, name string, data []byte) error
-	// Get reads a file; fs.ErrNotExist when there is none.
+	// Get reads a file. If the file does not exist, the error is fs.ErrNotExist.
 	Get(ctx context.Context, name string) ([]byte, error)
-	// List calls fn for all files below the folder dir.
+	// List calls fn for all files below the directory dir.
 	List(ctx context.Context, dir string, fn func(name string, size int64) error) error
-	// Delete removes a file; an absent one is no error.
+	// Delete removes a file. It is no error if the file does not exist.
 	Delete(ctx context.Context, name string) error
-	// Lock keeps others from writing until unlock; ErrInUse. It ends by itself when the process does. The context that it returns ends
-	// when the lock is lost.
+	// Lock keeps other processes from writing until unlock is called. If the target is locked already, the error is
+	// ErrInUse. The lock is released when the process ends. The returned context is canceled when the lock is lost.
 	Lock(ctx context.Context) (held context.Context, unlock func() error, err error)
 	String() string
 }
@@ -30,7 +30,7 @@ type Target interface {
 // Hash is the SHA-256 of a piece.
 type Hash [sha256.Size]byte
 
-// String is the hash in hex.
+// String returns the hash in hex.
 func (h Hash) String() string { return hex.EncodeToString(h[:]) }
 
 // MarshalText implements encoding.TextMarshaler.
@@ -50,13 +50,13 @@ const (
 	manifestDir = "backups"
 	damagedDir  = "damaged" // has an empty file for each piece that Verify found damaged, named by its hash
 
-	// pieceSize is the most bytes of a piece of a file or of bodies.
+	// pieceSize is the maximum size of a piece of a file or of bodies.
 	pieceSize = 16 << 20
-	// maxPiece bounds what is read: chunks of the index may be a little larger.
+	// maxPiece is the maximum size of a piece that is read. Chunks of the index may be a little larger than pieceSize.
 	maxPiece = 64 << 20
 )
 
-// pieceName is the file of a piece.
+// pieceName returns the file name of a piece.
 func pieceName(h Hash) string {
 	s := h.String()
 	return dataDir + "/" + s[:2] + "/" + s
@@ -73,7 +73,7 @@ func parsePieceName(name string) (h Hash, ok bool) {
 // Repository is a place with backups.
 type Repository struct{ target Target }
 
-// Open makes a repository of a target. It reads nothing yet.
+// Open returns the repository in a target. It reads nothing yet.
 func Open(t Target) *Repository { return &Repository{t} }
 
 // piece reads a piece and verifies it.
@@ -92,7 +92,7 @@ func (r *Repository) piece(ctx context.Context, h Hash) ([]byte, error) {
 	return data, nil
 }
 
-// pieces lists the pieces that are there.
+// pieces returns the existing pieces and their sizes.
 func (r *Repository) pieces(ctx context.Context) (map[Hash]int64, error) {
 	have := make(map[Hash]int64)
 	err := r.target.List(ctx, dataDir, func(name string, size int64) error {
@@ -107,7 +107,7 @@ func (r *Repository) pieces(ctx context.Context) (map[Hash]int64, error) {
 	return have, nil
 }
 
-// Copy writes the content that pieces hold to w, verified.
+// Copy verifies pieces and writes their content to w.
 func (r *Repository) Copy(ctx context.Context, w interface{ Write([]byte) (int, error) }, pieces []Hash) (int64, error) {
 	var n int64
 	for _, h := range pieces {
@@ -124,7 +124,7 @@ func (r *Repository) Copy(ctx context.Context, w interface{ Write([]byte) (int, 
 	return n, nil
 }
 
-// Content returns what pieces hold.
+// Content returns the content of pieces.
 func (r *Repository) Content(ctx context.Context, pieces []Hash) ([]byte, error) {
 	var b bytes.Buffer
 	_, err := r.Copy(ctx, &b, pieces)

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// RestoreFiles writes the files of the store into the folder dir, durably.
+// RestoreFiles writes the files of the store durably to the directory dir.
 func (r *Repository) RestoreFiles(ctx context.Context, m *Manifest, dir string) error {
 	if err := mkdirSynced(dir); err != nil {
 		return fmt.Errorf("backup: %w", err)
@@ -49,20 +49,20 @@ func (r *Repository) restoreFile(ctx context.Context, m *Manifest, f File, dir s
 	return errors.Join(err, out.Close())
 }
 
-// Blob is a blob as it was.
+// Blob is a blob that was read from a backup.
 type Blob struct {
 	Ref   blobref.Ref
 	Owner blobref.BackRef
-	Body  [][]byte // one after the other; not to be changed
+	Body  [][]byte // consecutive parts of the body; must not be modified
 }
 
 const (
-	restoreWindow  = 1 << 16 // entries that are sorted by their place, so that pieces are read as few times as possible
-	restoreWorkers = 32      // blobs written at once: they share syncs
-	restorePieces  = 8       // kept in memory
+	restoreWindow  = 1 << 16 // number of entries that are sorted by location, so that pieces are read as few times as possible
+	restoreWorkers = 32      // blobs written concurrently, so that they share syncs
+	restorePieces  = 8       // pieces kept in memory
 )
 
-// RestoreBodies calls write for every blob of a backup, for several at once and in no order.
+// RestoreBodies calls write for every blob of a backup, concurrently and in no particular order.
 func (r *Repository) RestoreBodies(ctx context.Context, m *Manifest, write func(context.Context, *Blob) error) error {
 	c := cursor{repo: r, chunks: m.Index}
 	cache := pieceCache{repo: r, pieces: make(map[Hash]*cachedPiece)}
@@ -105,7 +105,7 @@ func (r *Repository) RestoreBodies(ctx context.Context, m *Manifest, write func(
 	}
 }
 
-// pieceCache keeps the pieces that were used last. Each is read once however many ask for it.
+// pieceCache keeps the most recently used pieces. Concurrent requests for a piece share one read.
 type pieceCache struct {
 	repo   *Repository
 	mu     sync.Mutex
@@ -136,7 +136,7 @@ func (c *pieceCache) get(ctx context.Context, h Hash) ([]byte, error) {
 	return p.data, p.err
 }
 
-// blob puts a blob together.
+// blob assembles a blob from its pieces.
 func (c *pieceCache) blob(ctx context.Context, e *Entry) (*Blob, error) {
 	b := &Blob{Ref: e.Ref}
 	owner := int64(e.owner)

@@ -17,38 +17,39 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Options of a new backup.
+// Options are the options of a new backup.
 type Options struct {
 	Created time.Time       // when the snapshot was taken
 	Program string          // version of the program
-	Server  json.RawMessage // kept as it is
+	Server  json.RawMessage // stored unchanged in the manifest
 	Source  string          // see Manifest
 
 	// Pace is called before n bytes are read; nil is no limit.
 	Pace func(ctx context.Context, n int) error
 }
 
-// uploads is how many pieces are written at once. Each takes a buffer of pieceSize.
+// uploads is the number of pieces that are written concurrently. Each needs a buffer of pieceSize.
 const uploads = 2
 
-// Writer writes one backup. It is used by one goroutine at a time. Close it; without Finish nothing was backed up.
+// Writer writes one backup. It must not be used by several goroutines at once. The caller must call Close. The backup
+// exists only after Finish.
 type Writer struct {
 	repo   *Repository
 	opts   Options
-	prev   *Manifest // the newest backup that can be read, nil without one
+	prev   *Manifest // the newest backup that can be read; nil if there is none
 	have   map[Hash]int64
 	m      Manifest
-	tables map[string]File // of the store in prev, by name
+	tables map[string]File // tables of the store in prev, by name
 	unlock func() error
-	held   context.Context // ends when the repository is no longer ours
-	ctx    context.Context // ends with held, and when a piece cannot be written
+	held   context.Context // canceled when the lock of the repository is lost
+	ctx    context.Context // canceled with held, and when a piece cannot be written
 
 	uploads *errgroup.Group
 	buffers sync.Pool
-	lost    map[blobref.ID]error // blobs without a copy that can be read
+	lost    map[blobref.ID]error // blobs without a readable replica
 }
 
-// Begin locks the repository and looks at what it has.
+// Begin locks the repository, and reads which backups and pieces it has.
 func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error) {
 	held, unlock, err := r.target.Lock(ctx)
 	if err != nil {
@@ -66,7 +67,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	}
 	for _, l := range all {
 		if errors.Is(l.Err, ErrNewerFormat) {
-			return nil, l.Err // it would be passed over, and everything written again
+			return nil, l.Err // otherwise this backup would be skipped, and everything written again
 		}
 		if l.Err == nil {
 			w.prev = l.Manifest
@@ -92,7 +93,7 @@ func (r *Repository) Begin(ctx context.Context, o Options) (_ *Writer, err error
 	return w, nil
 }
 
-// Close releases the repository. What was written and belongs to no backup is used by the next one, or removed by Prune.
+// Close unlocks the repository. Pieces that belong to no backup are reused by the next backup, or removed by Prune.
 func (w *Writer) Close() error {
 	err := w.uploads.Wait()
 	if errors.Is(err, context.Canceled) {
@@ -108,7 +109,7 @@ func (w *Writer) pace(n int) error {
 	return w.opts.Pace(w.ctx, n)
 }
 
-// put writes a piece in the background, unless it is there. done is called when data is no longer needed.
+// put writes a piece in the background, unless it exists. done is called when data is no longer needed.
 func (w *Writer) put(data []byte, done func()) (Hash, error) {
 	h := Hash(sha256.Sum256(data))
 	if _, ok := w.have[h]; ok || w.ctx.Err() != nil {
@@ -127,7 +128,7 @@ func (w *Writer) put(data []byte, done func()) (Hash, error) {
 	return h, nil
 }
 
-// has reports whether all pieces are there.
+// has reports whether all pieces exist.
 func (w *Writer) has(pieces []Hash) bool {
 	for _, h := range pieces {
 		if _, ok := w.have[h]; !ok {
@@ -137,17 +138,17 @@ func (w *Writer) has(pieces []Hash) bool {
 	return true
 }
 
-// AddContent writes something small and returns its pieces.
+// AddContent writes a small amount of data and returns its pieces.
 func (w *Writer) AddContent(data []byte) ([]Hash, error) {
 	h, err := w.put(data, func() {})
 	return []Hash{h}, err
 }
 
-// logPiece is the size of the pieces of a log, which is the same up to where it has grown since.
+// logPiece is the size of the pieces of a log. A log only grows, so its earlier pieces are the same in the next backup.
 const logPiece = 1 << 20
 
-// AddFile adds the file at path as one of the store's. A table that an earlier backup has, which never changes, is not read again; any other is
-// passed to check first.
+// AddFile adds the file at path as a file of the store. Tables never change, so a table that an earlier backup has is
+// not read again. Every other file is passed to check first.
 func (w *Writer) AddFile(name, path string, check func(ctx context.Context, path string) error) error {
 	f, err := os.Open(path)
 	if err != nil {
@@ -192,16 +193,16 @@ func (w *Writer) AddFile(name, path string, check func(ctx context.Context, path
 	return nil
 }
 
-// SetKeys notes how the keys of the server are kept.
+// SetKeys records how the backup contains the keys of the server.
 func (w *Writer) SetKeys(k Keys) { w.m.Keys = k }
 
-// Finish makes the backup exist. missing names objects whose bodies it lacks.
+// Finish writes the manifest, which completes the backup. missing names the objects whose bodies the backup lacks.
 func (w *Writer) Finish(missing []string) (*Manifest, error) {
 	if err := w.uploads.Wait(); err != nil {
 		return nil, err
 	}
 	w.m.Missing = missing
-	// The last look before it counts: nobody removed a piece meanwhile, whatever the lock was worth.
+	// Check once more that no piece was removed in the meantime, in case the lock was not effective.
 	have, err := w.repo.pieces(w.held)
 	if err != nil {
 		return nil, err

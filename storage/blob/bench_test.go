@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-var benchDir = flag.String("bench.dir", "", "folder for benchmarks; empty is a temporary one")
+var benchDir = flag.String("bench.dir", "", "directory for benchmarks; empty is a temporary one")
 
 func benchDevice(b *testing.B) *rig {
 	dir := *benchDir

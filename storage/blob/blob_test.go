@@ -186,7 +186,7 @@ func TestWrittenBlobsCanBeRead(t *testing.T) {
 	}
 }
 
-func TestRanges(t *testing.T) {
+func TestRangesCanBeRead(t *testing.T) {
 	r := open(t, options(vfs.NewMem()))
 	b := ref(1, 700_001)
 	r.put(b)
@@ -246,7 +246,7 @@ func (s *shortSink) Write(p []byte) (int, error) {
 	return k, nil
 }
 
-func TestWriterMisuse(t *testing.T) {
+func TestWriterRefusesMisuse(t *testing.T) {
 	ctx := t.Context()
 	r := open(t, options(vfs.NewMem()))
 	for _, size := range []int64{100, 300_000} {
@@ -437,10 +437,10 @@ func TestDeviceDirectoryIsChecked(t *testing.T) {
 			writeFile(t, o.FS, name, []byte(`{`))
 			d, err := blob.Open(ctx, o)
 			if err != nil {
-				t.Fatalf("open with a damaged device.json: %v, want the file to be made anew", err)
+				t.Fatalf("open with a damaged device.json: %v, want the file to be created again", err)
 			}
 			if err := errors.Join(get(ctx, d, stored), d.Close()); err != nil {
-				t.Errorf("read after device.json was made anew: %v", err)
+				t.Errorf("read after device.json was created again: %v", err)
 			}
 			if _, err := o.FS.Stat(name + ".damaged"); err != nil {
 				t.Errorf("the damaged device.json was not kept: %v", err)
@@ -473,8 +473,8 @@ func writeFile(t testing.TB, fs vfs.FS, name string, p []byte) {
 	}
 }
 
-// TestConcurrent runs all operations concurrently. The segments are so small that new ones are started all the time.
-func TestConcurrent(t *testing.T) {
+// TestOperationsAreSafeForConcurrentUse runs all operations concurrently. The segments are so small that new ones are started all the time.
+func TestOperationsAreSafeForConcurrentUse(t *testing.T) {
 	o := options(vfs.NewMem())
 	if os.Getenv("BLOB_TEST_DISK") != "" {
 		o.FS, o.Dir = nil, t.TempDir()

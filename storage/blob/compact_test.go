@@ -29,7 +29,7 @@ func TestCompact(t *testing.T) {
 	}
 	// Without deleted blobs, nothing is compacted.
 	if st, err := r.Compact(t.Context(), blob.CompactOptions{}); err != nil || st.Segments != 0 || st.Moved != 0 {
-		t.Fatalf("%+v, %v", st, err)
+		t.Fatalf("Compact without deletions = %+v, %v; want nothing moved or removed", st, err)
 	}
 	infos := map[blobref.ID]blob.Info{}
 	for _, b := range keep {
@@ -43,7 +43,7 @@ func TestCompact(t *testing.T) {
 
 	// First a run for a single segment, then one that its Limit function stops, then a complete one.
 	if st, err := r.Compact(t.Context(), blob.CompactOptions{MaxSegments: 1}); err != nil || st.Segments != 1 {
-		t.Fatalf("%+v, %v", st, err)
+		t.Fatalf("Compact with MaxSegments 1 = %+v, %v; want 1 segment removed", st, err)
 	}
 	stop := errors.New("stop")
 	if _, err := r.Compact(t.Context(), blob.CompactOptions{Limit: func(context.Context, int) error { return stop }}); !errors.Is(err, stop) {
@@ -80,7 +80,7 @@ func TestCompact(t *testing.T) {
 		}
 		// A compacted segment is not compacted again.
 		if st, err := r.Compact(t.Context(), blob.CompactOptions{}); err != nil || st.Moved > 0 {
-			t.Errorf("%+v, %v", st, err)
+			t.Errorf("second Compact = %+v, %v; want nothing moved", st, err)
 		}
 		r.reopen()
 	}
@@ -93,8 +93,8 @@ func TestCompact(t *testing.T) {
 	}
 }
 
-// TestCompactAborted checks that an aborted write does not prevent the compaction of its segment.
-func TestCompactAborted(t *testing.T) {
+// TestAbortedWriteDoesNotPreventCompaction checks that an aborted write does not prevent the compaction of its segment.
+func TestAbortedWriteDoesNotPreventCompaction(t *testing.T) {
 	o := options(vfs.NewMem())
 	o.SegmentSize = 256 << 10
 	r := open(t, o)
@@ -105,19 +105,19 @@ func TestCompactAborted(t *testing.T) {
 	testutil.Must(t, r.Delete(t.Context(), refs[:2]...))
 	st, err := r.Compact(t.Context(), blob.CompactOptions{})
 	if err != nil || st.Segments != 1 { // the first segment is not compacted, because the writer is still active
-		t.Fatalf("%+v, %v", st, err)
+		t.Fatalf("Compact with an active writer = %+v, %v; want 1 segment removed", st, err)
 	}
 	w.Abort()
 	st, err = r.Compact(t.Context(), blob.CompactOptions{})
 	if err != nil || st.Segments != 1 || r.Usage().Segments != 1 {
-		t.Fatalf("%+v, %+v, %v", st, r.Usage(), err)
+		t.Fatalf("Compact after Abort = %+v, usage %+v, %v; want 1 segment removed and 1 left", st, r.Usage(), err)
 	}
 	r.check(refs[2])
 }
 
-// TestCompactDamaged checks that damaged blobs are reported and not copied. Their segment must not be deleted until they
+// TestCompactionKeepsDamagedBlobsUntilQuarantine checks that damaged blobs are reported and not copied. Their segment must not be deleted until they
 // are quarantined.
-func TestCompactDamaged(t *testing.T) {
+func TestCompactionKeepsDamagedBlobsUntilQuarantine(t *testing.T) {
 	fs := vfs.NewMem()
 	o := options(fs)
 	r := open(t, o)
@@ -130,7 +130,7 @@ func TestCompactDamaged(t *testing.T) {
 	testutil.Must(t, r.Delete(t.Context(), gone))
 	st, err := r.Compact(t.Context(), blob.CompactOptions{})
 	if err != nil || st.Moved != 1 || st.Segments != 0 || len(st.Corrupt) != 2 {
-		t.Fatalf("%+v, %v", st, err)
+		t.Fatalf("Compact with damaged blobs = %+v, %v; want 1 moved, 2 corrupt and no segment removed", st, err)
 	}
 	var ce *blob.CorruptError
 	for range 2 {
@@ -151,7 +151,7 @@ func TestCompactDamaged(t *testing.T) {
 	}
 	q, err := r.Quarantined(t.Context())
 	if err != nil || len(q) != 2 {
-		t.Fatalf("%v, %v", q, err)
+		t.Fatalf("Quarantined = %v, %v; want 2 replicas", q, err)
 	}
 	for _, i := range q {
 		if i.Ref == block && string(i.Owner) != string(owner(block)) {
@@ -162,11 +162,11 @@ func TestCompactDamaged(t *testing.T) {
 	r.put(header, block)
 	st, err = r.Compact(t.Context(), blob.CompactOptions{})
 	if err != nil || st.Segments != 1 || len(st.Corrupt) != 0 {
-		t.Fatalf("%+v, %v", st, err)
+		t.Fatalf("Compact after the quarantine = %+v, %v; want 1 segment removed and nothing corrupt", st, err)
 	}
 	r.check(good, header, block)
 	if q, err := r.Quarantined(t.Context()); err != nil || len(q) != 0 {
-		t.Errorf("%v, %v", q, err)
+		t.Errorf("Quarantined after Compact = %v, %v; want none", q, err)
 	}
 }
 

@@ -127,9 +127,9 @@ func (l *ledger) work(ctx context.Context, d *blob.Device, seed uint64) (wait fu
 	}
 }
 
-// TestCrash cuts the power at random moments and continues with the remaining data. Random parts of the unsynced data
+// TestAcknowledgedChangesSurvivePowerCuts cuts the power at random moments and continues with the remaining data. Random parts of the unsynced data
 // survive.
-func TestCrash(t *testing.T) {
+func TestAcknowledgedChangesSurvivePowerCuts(t *testing.T) {
 	seed := testutil.Seed(t, *crashSeed)
 	rounds := *crashRounds
 	if raceEnabled || testing.Short() {
@@ -275,8 +275,8 @@ func settled(t *testing.T, o blob.Options, before, after *ledger) *ledger {
 	return l
 }
 
-// TestCrashWhileADeviceIsCreated cuts the power while a device is created.
-func TestCrashWhileADeviceIsCreated(t *testing.T) {
+// TestDeviceOpensAfterACrashDuringCreation cuts the power while a device is created.
+func TestDeviceOpensAfterACrashDuringCreation(t *testing.T) {
 	for i := range 20 {
 		fs := vfs.NewCrashableMem()
 		r := open(t, options(crashFS{fs}))

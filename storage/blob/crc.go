@@ -5,8 +5,8 @@ import (
 	"hash/crc32"
 )
 
-// intact returns how many blocks at the start of p match their checksums. p has whole blocks with their checksums, and only
-// the last may be short. The first has the number block.
+// intact returns how many blocks at the start of p match their checksums. p has whole blocks with their checksums, and
+// only the last may be short. block is the number of the first block in p.
 func intact(p []byte, seed uint32, block int64) int64 {
 	first := block
 	for ; len(p) >= 3*stride; p = p[3*stride:] {
@@ -29,7 +29,7 @@ func intact(p []byte, seed uint32, block int64) int64 {
 	return block - first
 }
 
-// updateEach is updateThree for any processor.
+// updateEach is the portable implementation of updateThree.
 func updateEach(sums *[3]uint32, p []byte) {
 	for i := range sums {
 		sums[i] = crc32.Update(sums[i], castagnoli, p[i*stride:][:blockSize])

@@ -109,7 +109,7 @@ func TestBitFlipsAreDetected(t *testing.T) {
 		t.Error("damage is not counted")
 	}
 	r.check(b)
-	// The caller continues with another copy at the position where this one failed.
+	// The caller continues with another replica at the position where this replica failed.
 	flip(t, fs, segmentFile(i.Segment), head+stride+7, 1)
 	rd, err := r.Open(t.Context(), b)
 	if err != nil {
@@ -128,8 +128,8 @@ func TestBitFlipsAreDetected(t *testing.T) {
 	}
 }
 
-// TestSwappedBlocks checks that a valid block at the wrong position does not verify.
-func TestSwappedBlocks(t *testing.T) {
+// TestSwappedBlocksAreDetected checks that a valid block at the wrong position does not verify.
+func TestSwappedBlocksAreDetected(t *testing.T) {
 	fs := vfs.NewMem()
 	r := open(t, options(fs))
 	a, b := ref(1, 200_000), ref(1, 200_000)
@@ -155,8 +155,8 @@ func TestSwappedBlocks(t *testing.T) {
 	}
 }
 
-// TestLostSegments deletes and truncates segment files, while the device is open and before it opens.
-func TestLostSegments(t *testing.T) {
+// TestLostSegmentsAreReported deletes and truncates segment files, while the device is open and before it opens.
+func TestLostSegmentsAreReported(t *testing.T) {
 	for _, how := range []string{"removed", "empty", "cut"} {
 		t.Run(how, func(t *testing.T) {
 			fs := vfs.NewMem()
@@ -300,7 +300,7 @@ func TestLostIndexIsRebuilt(t *testing.T) {
 		damage[name]()
 		d, err := blob.Open(t.Context(), o)
 		if err != nil {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("Open after damage %q: %v, want success", name, err)
 			testutil.Must(t, fs.RemoveAll("dev/index"))
 			if d, err = blob.Open(t.Context(), o); err != nil {
 				t.Fatal(err)
@@ -379,8 +379,8 @@ func TestIndexRebuildKeepsDamageVisible(t *testing.T) {
 	r.absent(b)
 }
 
-// TestForgedRegion checks a blob whose body looks like a region. The search for headers must not take it for a real one.
-func TestForgedRegion(t *testing.T) {
+// TestForgedRegionIsNoBlob checks a blob whose body looks like a region. The search for headers must not take it for a real one.
+func TestForgedRegionIsNoBlob(t *testing.T) {
 	fs := vfs.NewMem()
 	o := options(fs)
 	r := open(t, o)
@@ -441,8 +441,8 @@ func TestTornRegionIsNoBlob(t *testing.T) {
 	r.check(b)
 }
 
-// TestForeignSegment checks that segment files of another device or with a wrong number are not changed.
-func TestForeignSegment(t *testing.T) {
+// TestForeignSegmentIsLeftUnchanged checks that segment files of another device or with a wrong number are not changed.
+func TestForeignSegmentIsLeftUnchanged(t *testing.T) {
 	fs, other := vfs.NewMem(), vfs.NewMem()
 	oo := options(other)
 	oo.Device = 8

@@ -26,7 +26,7 @@ const (
 	maxSmallLimit  = 4 * blockSize
 )
 
-// Device is a data folder with segments of blobs and their index. All methods are safe for concurrent use.
+// Device is a directory with segments of blobs and their index. All methods are safe for concurrent use.
 //
 // Lock order: compactMu, life, removals, lane.mu, index.mu, growing.mu. No other lock is acquired while one of the remaining
 // locks is held.
@@ -35,8 +35,8 @@ type Device struct {
 	fs   vfs.FS
 	log  *slog.Logger
 
-	lock    io.Closer // of the data folder
-	dir     vfs.File  // the folder segments/, which is synced when files are created or removed
+	lock    io.Closer // of the device's directory
+	dir     vfs.File  // the directory segments/, which is synced when files are created or removed
 	index   *index
 	handles *handles
 	bufs    buffers
@@ -70,8 +70,8 @@ type Device struct {
 	corrupt atomic.Uint64
 }
 
-// Open opens the device in o.Dir, and recovers it after a crash. If the folder is new, it creates the device. The caller
-// must call Close.
+// Open opens the device in o.Dir, and recovers it after a crash. If the directory is new, Open creates the device. The
+// caller must call Close.
 func Open(ctx context.Context, o Options) (*Device, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err
@@ -98,7 +98,7 @@ func Open(ctx context.Context, o Options) (*Device, error) {
 
 func (d *Device) open(ctx context.Context) error {
 	if err := d.fs.MkdirAll(d.opts.Dir, 0o700); err != nil {
-		return fmt.Errorf("make folder: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
 	var err error
 	if d.lock, err = lockDir(d.fs, d.fs.PathJoin(d.opts.Dir, "LOCK")); err != nil {
@@ -111,7 +111,7 @@ func (d *Device) open(ctx context.Context) error {
 		return fmt.Errorf("remove old snapshots: %w", err)
 	}
 	if d.dir, err = d.fs.OpenDir(d.segmentDir()); err != nil {
-		return fmt.Errorf("open folder: %w", err)
+		return fmt.Errorf("open directory: %w", err)
 	}
 	return d.restore(ctx)
 }
@@ -192,7 +192,7 @@ func (d *Device) writeError(op string, err error) error {
 // syncDir makes the creation and removal of segment files durable.
 func (d *Device) syncDir() error {
 	if err := d.dir.Sync(); err != nil {
-		return d.fail("sync folder", err)
+		return d.fail("sync directory", err)
 	}
 	return nil
 }
@@ -209,8 +209,8 @@ func (d *Device) Sync() error {
 	return d.index.sync()
 }
 
-// Close waits for running calls, makes the index durable and releases the folder. After it, writers return errors, but open
-// readers can be used until they are closed.
+// Close waits for running calls, makes the index durable and unlocks the directory. Afterwards writers return errors,
+// but open readers can be used until they are closed.
 func (d *Device) Close() error {
 	d.life.Lock()
 	defer d.life.Unlock()

@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// The folder of a device:
+// The directory of a device:
 //
 //	LOCK                   locked while the device is open
 //	device.json            ID of the device and version of the format
@@ -58,7 +58,7 @@ func decodeDevice(p []byte) (deviceJSON, error) {
 	return j, nil
 }
 
-// lockDir locks the folder for this process.
+// lockDir locks the directory for this process.
 func lockDir(fsys vfs.FS, name string) (io.Closer, error) {
 	l, err := fsys.Lock(name)
 	var pe *fs.PathError
@@ -66,13 +66,14 @@ func lockDir(fsys vfs.FS, name string) (io.Closer, error) {
 	case err == nil:
 		return l, nil
 	case errors.As(err, &pe): // the lock file could not be opened
-		return nil, fmt.Errorf("lock folder: %w", err)
+		return nil, fmt.Errorf("lock directory: %w", err)
 	default:
 		return nil, fmt.Errorf("%w: %w", ErrLocked, err)
 	}
 }
 
-// claimDir checks that the folder belongs to the device. If it is new, it creates the device's files.
+// claimDir checks that the directory belongs to the device. If the directory is new, claimDir creates the device's
+// files.
 func claimDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	name := fsys.PathJoin(dir, deviceFile)
 	p, err := readSmallFile(fsys, name)
@@ -96,12 +97,12 @@ func claimDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	if j.Device != id {
 		return fmt.Errorf("%w: its %s says device %d", ErrWrongDevice, deviceFile, j.Device)
 	}
-	// The folder of segments exists if device.json does, because it is created first. But someone may have removed it. Then
-	// all segments are missing, which is reported.
+	// The directory of segments is created before device.json, but someone may have removed it since. Then all segments
+	// are missing, which is reported.
 	return mkdirSynced(fsys, dir, "segments")
 }
 
-// makeDir creates the files of a new device. It writes device.json last, so a folder with that file is complete.
+// makeDir creates the files of a new device. It writes device.json last, so a directory with that file is complete.
 func makeDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	if err := mkdirSynced(fsys, dir, "segments"); err != nil {
 		return err
@@ -120,12 +121,12 @@ func makeDir(fsys vfs.FS, dir string, id blobref.DeviceID) error {
 	if err := syncDir(fsys, dir); err != nil {
 		return err
 	}
-	return syncDir(fsys, fsys.PathDir(dir)) // makes the entry of the folder in its parent durable
+	return syncDir(fsys, fsys.PathDir(dir)) // makes the entry of the directory in its parent durable
 }
 
 func mkdirSynced(fsys vfs.FS, dir, name string) error {
 	if err := fsys.MkdirAll(fsys.PathJoin(dir, name), 0o700); err != nil {
-		return fmt.Errorf("make folder %s: %w", name, err)
+		return fmt.Errorf("create directory %s: %w", name, err)
 	}
 	return syncDir(fsys, dir)
 }
@@ -133,11 +134,11 @@ func mkdirSynced(fsys vfs.FS, dir, name string) error {
 func syncDir(fsys vfs.FS, dir string) error {
 	f, err := fsys.OpenDir(dir)
 	if err != nil {
-		return fmt.Errorf("open folder: %w", err)
+		return fmt.Errorf("open directory: %w", err)
 	}
 	if err := f.Sync(); err != nil {
 		_ = f.Close()
-		return fmt.Errorf("sync folder: %w", err)
+		return fmt.Errorf("sync directory: %w", err)
 	}
 	return f.Close()
 }

@@ -1,20 +1,22 @@
-// Package blob stores immutable blobs on one device: a folder with large append-only segment files, and an index from blobs
-// to their places. The segments have a checksum for every 64 KiB. The index is small and can be rebuilt from them.
+// Package blob stores immutable blobs on one device: a directory with large append-only segment files, and an index
+// from blobs to their places. The segments have a checksum for every 64 KiB. The index is small and can be rebuilt from
+// them.
 //
 // # Guarantees
 //
 //   - [Writer.Commit] returns nil only after the blob and everything that is needed to find it are durable. Concurrent
 //     writers share the syncs of a segment.
 //   - A blob is either completely visible or not at all, even after a crash.
-//   - All returned data was verified with its checksum. Damaged data is never returned, but a [CorruptError].
+//   - All returned data was verified with its checksum. A read of damaged data returns a [CorruptError] instead of the
+//     data.
 //   - [Device.Delete] and [Device.Quarantine] are durable when they return.
-//   - The memory does not depend on the number of blobs.
+//   - Memory use does not depend on the number of blobs.
 //   - After a failed write or sync the device refuses writes (ErrFailed), but can still be read.
 //
 // # Requirements
 //
-// The files of the [vfs.FS] must allow concurrent calls of WriteAt, ReadAt and SyncData. Nothing else may use the folder. A
-// blob ID must never be reused for other content.
+// The files of the [vfs.FS] must allow concurrent calls of WriteAt, ReadAt and SyncData. Nothing else may use the
+// directory. A blob ID must never be reused for other content.
 //
 // # Dependencies
 //

@@ -25,16 +25,16 @@ var (
 	ErrFailed = errors.New("blob: device failed")
 	// ErrClosed means that the device, reader or writer was closed.
 	ErrClosed = errors.New("blob: closed")
-	// ErrLocked means that the folder is open, in this process or in another one.
-	ErrLocked = errors.New("blob: device folder is locked")
-	// ErrNewerFormat means that a newer version of the program has written the folder.
-	ErrNewerFormat = errors.New("blob: device folder has a newer format")
-	// ErrWrongDevice means that the folder belongs to another device.
-	ErrWrongDevice = errors.New("blob: device folder belongs to another device")
+	// ErrLocked means that the directory is open, in this process or in another one.
+	ErrLocked = errors.New("blob: device directory is locked")
+	// ErrNewerFormat means that a newer version of the program has written the directory.
+	ErrNewerFormat = errors.New("blob: device directory has a newer format")
+	// ErrWrongDevice means that the directory belongs to another device.
+	ErrWrongDevice = errors.New("blob: device directory belongs to another device")
 )
 
-// CorruptError means that a copy of a blob is damaged: the index has the blob, but its checksums do not match, or data or
-// the segment file is missing. No damaged data was returned.
+// CorruptError means that a replica of a blob is damaged: the index has the blob, but its checksums do not match, or
+// data or the segment file is missing. No damaged data was returned.
 type CorruptError struct {
 	Ref    blobref.Ref
 	Device blobref.DeviceID

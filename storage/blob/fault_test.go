@@ -77,9 +77,9 @@ func script(t *testing.T, d *blob.Device) (kept []blobref.Ref, failures []error)
 	return kept, failures
 }
 
-// TestFaults runs the script once for every write operation on segments and folders, and lets this operation fail. No
-// acknowledged blob may be lost. If the device cannot know what is on disk, it must return an error.
-func TestFaults(t *testing.T) {
+// TestWriteErrorsLoseNoAcknowledgedBlob runs the script once for every write operation on segments and directories, and lets this operation fail.
+// No acknowledged blob may be lost. If the device cannot know what is on disk, it must return an error.
+func TestWriteErrorsLoseNoAcknowledgedBlob(t *testing.T) {
 	for _, errno := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
 		for _, sticky := range []bool{false, true} {
 			fired, step := 0, int64(1)
@@ -177,11 +177,11 @@ func TestDeviceFailsAfterAFailedSync(t *testing.T) {
 	r.put(ref(1, 1))
 }
 
-// TestIndexFault makes writes to the log of the index fail. Pebble would end the process, but only the device must fail. A
+// TestIndexWriteErrorFailsOnlyTheDevice makes writes to the log of the index fail. Pebble would end the process, but only the device must fail. A
 // panic in Pebble leaves goroutines behind, so the test runs in a separate process.
-func TestIndexFault(t *testing.T) {
+func TestIndexWriteErrorFailsOnlyTheDevice(t *testing.T) {
 	if os.Getenv(ownProcess) == "" {
-		c := exec.Command(os.Args[0], "-test.run=^TestIndexFault$", "-test.v")
+		c := exec.Command(os.Args[0], "-test.run=^TestIndexWriteErrorFailsOnlyTheDevice$", "-test.v")
 		c.Env = append(os.Environ(), ownProcess+"=1")
 		if out, err := c.CombinedOutput(); err != nil {
 			t.Fatalf("%v\n%s", err, out)
@@ -249,9 +249,9 @@ func (f lossyFile) SyncData() error {
 	return f.File.SyncData()
 }
 
-// TestKillThenPowerCut checks data that a killed process wrote but did not sync. The next start finds it and must sync it
+// TestRecoveredBlobsSurviveALaterPowerCut checks data that a killed process wrote but did not sync. The next start finds it and must sync it
 // before it adds it to the index.
-func TestKillThenPowerCut(t *testing.T) {
+func TestRecoveredBlobsSurviveALaterPowerCut(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	var drop atomic.Bool
 	o := options(lossyFS{crashFS{mem}, &drop})
@@ -282,7 +282,7 @@ func TestKillThenPowerCut(t *testing.T) {
 	last.check(a, b)
 }
 
-// copyTree copies the files of a folder.
+// copyTree copies the files of a directory.
 func copyTree(t *testing.T, from, to vfs.FS, dir string) {
 	t.Helper()
 	names, err := from.List(dir)

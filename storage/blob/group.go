@@ -21,9 +21,9 @@ type entry struct {
 	wake chan bool // receives true if the caller must lead the next round, false if its entry is done
 }
 
-// group makes writers share the syncs of a segment. The first writer that waits leads a round: it syncs the segment, adds
-// the entries of all waiting writers to the index in one batch, and wakes the writers. Then it passes the lead to one that
-// has begun to wait since.
+// group makes writers share the syncs of a segment. The first writer that waits leads a round: it syncs the segment,
+// adds the entries of all waiting writers to the index in one batch, and wakes the writers. Then a writer that has
+// begun to wait in the meantime leads the next round.
 type group struct {
 	mu      sync.Mutex
 	waiting []*entry
@@ -51,7 +51,7 @@ func (d *Device) commit(s *segment, entries ...*entry) {
 	d.leadRound(s, g, last)
 }
 
-// leadRound commits all waiting entries, including those of the caller, and passes the lead on.
+// leadRound commits all waiting entries, including those of the caller, and wakes the writer that leads the next round.
 func (d *Device) leadRound(s *segment, g *group, own *entry) {
 	g.mu.Lock()
 	round := g.waiting

@@ -15,8 +15,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/pebbledb"
 )
 
-// indexFS is the file system for the index. It does not lock the index, because the lock of the device protects its folder,
-// too. A Pebble that cannot be closed would keep its lock.
+// indexFS is the file system for the index. It does not lock the index, because the lock of the device protects the
+// index's directory, too. A Pebble that cannot be closed would keep its lock.
 type indexFS struct{ vfs.FS }
 
 func (f indexFS) Lock(string) (io.Closer, error) { return nopCloser{}, nil }

@@ -26,6 +26,6 @@ type Usage struct {
 	Segments    int
 	Missing     int    // segments whose file is missing
 	Syncs       uint64 // of segments, since the device was opened
-	Corrupt     uint64 // damaged copies found since the device was opened
+	Corrupt     uint64 // damaged replicas found since the device was opened
 	Failed      error  // reason why the device refuses writes; nil if it accepts them
 }

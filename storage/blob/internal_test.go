@@ -113,7 +113,7 @@ func FuzzDecodeDevice(f *testing.F) {
 		if j, err := decodeDevice(p); err == nil && (j.Device == 0 || j.Format != dirFormat) {
 			t.Errorf("%s accepted as %+v", p, j)
 		} else if err != nil && !errors.Is(err, errFormat) && !errors.Is(err, ErrNewerFormat) {
-			t.Errorf("%s: %v", p, err)
+			t.Errorf("decodeDevice(%q): %v, want errFormat or ErrNewerFormat", p, err)
 		}
 	})
 }
@@ -157,8 +157,8 @@ func FuzzScan(f *testing.F) {
 	})
 }
 
-// TestOpenGarbage opens devices with invalid segment files.
-func TestOpenGarbage(t *testing.T) {
+// TestOpenToleratesInvalidSegments opens devices with invalid segment files.
+func TestOpenToleratesInvalidSegments(t *testing.T) {
 	for i, p := range garbageSegments() {
 		fs := vfs.NewMem()
 		if err := fs.MkdirAll("d/segments", 0o700); err != nil {
@@ -182,13 +182,13 @@ func TestOpenGarbage(t *testing.T) {
 	}
 }
 
-func TestSegmentNames(t *testing.T) {
+func TestParseSegmentName(t *testing.T) {
 	for name, want := range map[string]uint32{
 		"00000001.seg": 1, "4294967295.seg": math.MaxUint32, "123456789.seg": 123456789,
 		"00000000.seg": 0, "1.seg": 0, "00000001": 0, "4294967296.seg": 0, "0000000x.seg": 0, "+0000001.seg": 0, ".seg": 0,
 	} {
 		if n, ok := parseSegmentName(name); n != want || ok != (want != 0) {
-			t.Errorf("%s: %d, %v", name, n, ok)
+			t.Errorf("parseSegmentName(%q) = %d, %v; want %d", name, n, ok, want)
 		}
 	}
 }
@@ -245,7 +245,7 @@ func TestOpenFilesAreLimited(t *testing.T) {
 	last := get(105)
 	c.close()
 	if _, err := c.acquire(1); !errors.Is(err, ErrClosed) {
-		t.Fatalf("%v", err)
+		t.Fatalf("acquire after close: %v, want ErrClosed", err)
 	}
 	c.put(last)
 	if open != closed {

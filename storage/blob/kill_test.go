@@ -26,8 +26,8 @@ func killOptions(dir string) blob.Options {
 	return blob.Options{Dir: dir, Device: 1, SegmentSize: 4 << 20, SmallLimit: 64 << 10, Preallocate: 1 << 20, Reserve: -1}
 }
 
-// TestKill kills a writing process at random moments. Afterwards all acknowledged blobs must exist, and no deleted ones.
-func TestKill(t *testing.T) {
+// TestAcknowledgedChangesSurviveKills kills a writing process at random moments. Afterwards all acknowledged blobs must exist, and no deleted ones.
+func TestAcknowledgedChangesSurviveKills(t *testing.T) {
 	if dir := os.Getenv(killDir); dir != "" {
 		killed(t, dir)
 		return
@@ -35,7 +35,7 @@ func TestKill(t *testing.T) {
 	dir := t.TempDir()
 	stored, deleted := map[string]blobref.Ref{}, map[string]bool{}
 	for range *kills {
-		c := exec.Command(os.Args[0], "-test.run=^TestKill$")
+		c := exec.Command(os.Args[0], "-test.run=^TestAcknowledgedChangesSurviveKills$")
 		c.Env = append(os.Environ(), ownProcess+"=1", killDir+"="+dir)
 		out, err := c.StdoutPipe()
 		testutil.Must(t, err)

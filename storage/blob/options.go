@@ -12,8 +12,8 @@ import (
 
 // Options configures a Device.
 type Options struct {
-	FS     vfs.FS           // file system of the folder; nil is that of the operating system
-	Dir    string           // folder of the device; created if it does not exist
+	FS     vfs.FS           // file system of the directory; nil is that of the operating system
+	Dir    string           // directory of the device; created if it does not exist
 	Device blobref.DeviceID // must match the ID of an existing device
 
 	SegmentSize int64 // maximum size of a segment file; 0 is DefaultSegmentSize
@@ -70,7 +70,7 @@ func (o Options) Validate() error {
 	o = o.withDefaults()
 	switch {
 	case o.Dir == "":
-		return errors.New("blob: options: no folder")
+		return errors.New("blob: options: no directory")
 	case o.Device == 0:
 		return errors.New("blob: options: device ids start at 1")
 	case o.SegmentSize < minSegmentSize || o.SegmentSize > maxSegmentSize:

@@ -64,9 +64,9 @@ func (f hookFile) around(sync func() error) error {
 func (f hookFile) Sync() error     { return f.around(f.File.Sync) }
 func (f hookFile) SyncData() error { return f.around(f.File.SyncData) }
 
-// TestDeleteWhileCopied deletes a blob after the compactor has copied it, but before the index refers to the copy. Then the
+// TestBlobDeletedDuringCompactionStaysDeleted deletes a blob after the compactor has copied it, but before the index refers to the copy. Then the
 // power fails. The copy is complete and on disk, but the blob must not exist again.
-func TestDeleteWhileCopied(t *testing.T) {
+func TestBlobDeletedDuringCompactionStaysDeleted(t *testing.T) {
 	fs := newHookFS("segments")
 	o := options(fs)
 	r := open(t, o)
@@ -89,7 +89,7 @@ func TestDeleteWhileCopied(t *testing.T) {
 	fs.before.Store(&before)
 	st, err := r.Compact(t.Context(), blob.CompactOptions{})
 	if err != nil || st.Moved != 1 || st.Segments != 1 || crashed == nil {
-		t.Fatalf("%+v, %v", st, err)
+		t.Fatalf("Compact = %+v, %v; want 1 blob moved, 1 segment removed and the crash hook run", st, err)
 	}
 	r.absent(dead, gone)
 	r.check(kept)

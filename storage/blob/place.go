@@ -58,7 +58,7 @@ func decodePageKey(prefix byte, k []byte) (segment uint32, off int64, err error)
 	return binary.BigEndian.Uint32(k[1:]), int64(binary.BigEndian.Uint32(k[5:])) * pageSize, nil
 }
 
-// place is the place of a blob.
+// place says where the region of a blob is in the segments.
 type place struct {
 	segment  uint32
 	off      int64 // a multiple of pageSize
@@ -109,7 +109,7 @@ func decodePlace(b []byte) (place, error) {
 	return p, nil
 }
 
-// quarantined is a copy that was quarantined: its place and its blob.
+// quarantined is a replica that was quarantined: its place and its blob.
 type quarantined struct {
 	part  blobref.Partition
 	id    blobref.ID

@@ -25,9 +25,9 @@ func (s *stalledSink) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestManyStalledReaders checks readers whose clients accept no data. They keep their buffers, so only a limited number
+// TestStalledReadersHoldLimitedBuffers checks readers whose clients accept no data. They keep their buffers, so only a limited number
 // gets large ones at the same time. After they have ended, large buffers are available again.
-func TestManyStalledReaders(t *testing.T) {
+func TestStalledReadersHoldLimitedBuffers(t *testing.T) {
 	const readers, longRuns = 100, 64
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

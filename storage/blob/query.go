@@ -195,9 +195,9 @@ func (d *Device) remove(ctx context.Context, rs []removal) (n int, err error) {
 	return n, nil
 }
 
-// Quarantine removes a corrupt copy from the index. The change is durable when it returns. The copy can no longer be read or
-// listed, and the blob can be written again. The data is kept until a compaction removes the segment. If the blob does not
-// exist, the error is ErrNotFound.
+// Quarantine removes a corrupt replica from the index. The change is durable when it returns. The replica can no longer
+// be read or listed, and the blob can be written again. The data is kept until a compaction removes the segment. If the
+// blob does not exist, the error is ErrNotFound.
 func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
 	n, err := d.remove(ctx, []removal{{part: ref.Partition, id: ref.ID, quarantine: true}})
 	if err == nil && n == 0 {
@@ -206,7 +206,7 @@ func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
 	return err
 }
 
-// Quarantined returns the quarantined copies that are still on disk, with their back references if they can be read.
+// Quarantined returns the quarantined replicas that are still on disk, with their back references if they can be read.
 func (d *Device) Quarantined(ctx context.Context) ([]Info, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err

@@ -111,9 +111,9 @@ func (r *Reader) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// WriteRange writes n bytes of the body to w, beginning at off, or fewer if the body ends before. It writes only verified
-// data. It returns how many bytes were written, so that the caller can continue with another copy. If the copy is damaged,
-// the error is a *CorruptError; an error of w is returned unchanged.
+// WriteRange writes n bytes of the body to w, beginning at off, or fewer if the body ends before. It writes only
+// verified data. It returns how many bytes were written, so that the caller can continue with another replica. If the
+// replica is damaged, the error is a *CorruptError; an error of w is returned unchanged.
 func (r *Reader) WriteRange(ctx context.Context, w io.Writer, off, n int64) (int64, error) {
 	if off < 0 || n < 0 || off > r.place.size {
 		return 0, fmt.Errorf("blob: range %d+%d of %d bytes", off, n, r.place.size)

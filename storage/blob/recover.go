@@ -23,7 +23,7 @@ func (d *Device) restore(ctx context.Context) error {
 	}
 	err = d.recoverSegments(ctx, rebuild)
 	if isIndexDamage(err) && !rebuild {
-		d.log.Warn("blob index is damaged, making it again", "err", err)
+		d.log.Warn("blob index is damaged, rebuilding it", "err", err)
 		if err := d.index.close(); err != nil {
 			d.log.Warn("closing the damaged index failed", "err", err)
 		}
@@ -50,7 +50,7 @@ func isIndexDamage(err error) bool {
 // openIndex opens the index and reports whether it must be rebuilt from the segments.
 func (d *Device) openIndex() (rebuild bool, err error) {
 	if _, err := d.fs.Stat(d.damageMark()); err == nil {
-		d.log.Warn("blob index was found damaged, making it again")
+		d.log.Warn("blob index was found damaged, rebuilding it")
 		if err := d.setIndexAside(); err != nil {
 			return false, err
 		}
@@ -62,7 +62,7 @@ func (d *Device) openIndex() (rebuild bool, err error) {
 		d.failure.Store(nil)
 		d.index, err = openIndex(d.opts, d.indexDir(), d.indexFailed)
 		if errors.Is(err, errDamagedIndex) && attempt == 0 {
-			d.log.Warn("blob index is damaged, making it again", "err", err)
+			d.log.Warn("blob index is damaged, rebuilding it", "err", err)
 			if err := d.setIndexAside(); err != nil {
 				return false, err
 			}
@@ -76,8 +76,8 @@ func (d *Device) openIndex() (rebuild bool, err error) {
 		case err == nil:
 			return false, closer.Close()
 		case errors.Is(err, pebble.ErrNotFound):
-			// The index is new, or an earlier rebuild was interrupted. The entries of that one are right, but segments may
-			// have been removed since.
+			// The index is new, or an earlier rebuild was interrupted. The entries of an interrupted rebuild are right,
+			// but segments may have been removed since.
 			if err := d.index.db.DeleteRange([]byte{0}, []byte{0xff}, pebble.NoSync); err != nil {
 				return false, fmt.Errorf("clear index: %w", err)
 			}
@@ -181,7 +181,7 @@ func (d *Device) recoverSegments(ctx context.Context, rebuild bool) error {
 		if err := d.index.applySync(b); err != nil {
 			return err
 		}
-		d.log.Info("blob index made from segments", "segments", len(numbers), "blobs", d.index.blobs.Load(), "took", time.Since(start))
+		d.log.Info("blob index rebuilt from segments", "segments", len(numbers), "blobs", d.index.blobs.Load(), "took", time.Since(start))
 	}
 	return nil
 }

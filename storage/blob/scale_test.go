@@ -34,8 +34,8 @@ func rss() int {
 	return kib >> 10
 }
 
-// TestScale opens a device with many blobs. The time and the memory must not grow with their number.
-func TestScale(t *testing.T) {
+// TestOpenScalesToManyBlobs opens a device with many blobs. The time and the memory must not grow with their number.
+func TestOpenScalesToManyBlobs(t *testing.T) {
 	o := blob.Options{Dir: t.TempDir(), Device: 1, Reserve: -1}
 	if raceEnabled {
 		*scale = min(*scale, 3000)

@@ -42,9 +42,10 @@ func (h *Hold) Release() {
 	h.d.leave()
 }
 
-// Snapshot creates a folder with the current state of the device and returns its path for [OpenSnapshot]. The snapshot has
-// every blob whose Commit has returned before the call. Segment files are hard links, so the snapshot needs no space until
-// the device removes them. The caller must remove the folder; otherwise the next start of the device does.
+// Snapshot creates a directory with the current state of the device and returns its path for [OpenSnapshot]. The
+// snapshot has every blob whose Commit has returned before the call. Segment files are hard links, so the snapshot
+// needs no space until the device removes them. The caller must remove the directory; otherwise the next start of the
+// device does.
 func (h *Hold) Snapshot(name string) (string, error) {
 	d := h.d
 	dir := d.fs.PathJoin(d.snapshotDir(), name)
@@ -85,8 +86,8 @@ func (h *Hold) snapshot(dir string) error {
 	return nil
 }
 
-// OpenSnapshot opens the folder o.Dir that [Hold.Snapshot] has created. Another process may do this, too. All writes return
-// ErrReadOnly.
+// OpenSnapshot opens the directory o.Dir that [Hold.Snapshot] has created. Another process may do this, too. All writes
+// return ErrReadOnly.
 func OpenSnapshot(o Options) (*Device, error) {
 	if err := o.Validate(); err != nil {
 		return nil, err

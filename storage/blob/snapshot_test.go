@@ -13,9 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// TestSnapshot checks that a snapshot contains everything that was committed before it, even if the device deletes, moves
+// TestSnapshotIsUnaffectedByLaterChanges checks that a snapshot contains everything that was committed before it, even if the device deletes, moves
 // and writes blobs afterwards.
-func TestSnapshot(t *testing.T) {
+func TestSnapshotIsUnaffectedByLaterChanges(t *testing.T) {
 	o := options(vfs.Default)
 	o.Dir = t.TempDir()
 	r := open(t, o)

@@ -123,8 +123,8 @@ func TestSplicedRangesAreVerified(t *testing.T) {
 	}
 }
 
-// TestSpliceOfAFileThatIsCutShort cuts the segment while it is mapped. The reader gets the blocks before the cut, and an error.
-func TestSpliceOfAFileThatIsCutShort(t *testing.T) {
+// TestSpliceStopsWhereTheFileIsTruncated cuts the segment while it is mapped. The reader gets the blocks before the cut, and an error.
+func TestSpliceStopsWhereTheFileIsTruncated(t *testing.T) {
 	const size, good = 3 << 20, 30 // good is a number of blocks
 	for name, c := range map[string]struct{ keep, asked int64 }{
 		"at a block":                  {0, size},
@@ -161,8 +161,8 @@ func TestSpliceOfAFileThatIsCutShort(t *testing.T) {
 	}
 }
 
-// TestMemoryOfWaitingSplices stops 30 readers in the middle of a blob. Only a few may keep pages of it resident.
-func TestMemoryOfWaitingSplices(t *testing.T) {
+// TestWaitingSplicesKeepFewPagesResident stops 30 readers in the middle of a blob. Only a few may keep pages of it resident.
+func TestWaitingSplicesKeepFewPagesResident(t *testing.T) {
 	const size, readers = 12 << 20, 30
 	o := options(vfs.Default)
 	o.Dir, o.SegmentSize = filepath.Join(t.TempDir(), "dev"), 16<<20

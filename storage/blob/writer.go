@@ -11,9 +11,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// writebackStep is the number of bytes of a large blob after which the kernel is asked to write them to disk. The
-// steps before leave the page cache when they are on disk. So an upload reuses its own pages, and does not evict those that
-// clients read.
+// writebackStep is the number of bytes of a large blob after which the kernel is asked to write them to disk. The pages
+// of earlier steps are dropped from the page cache once they are on disk. So an upload reuses its own pages, and does
+// not evict the pages that clients read.
 const writebackStep = 2 << 20
 
 // writeAlignment lets the kernel keep each write of a large blob in one piece of the page cache instead of a dozen.

@@ -13,8 +13,8 @@ import (
 
 var benchSizes = []int{32 << 10, 1 << 20, 16 << 20}
 
-// BenchmarkWrite compares a device alone with the pool over one and over three of them, on memory file systems: what is left
-// is the cost of the code.
+// BenchmarkWrite compares a bare device with pools of one and of three devices. It uses memory file systems, so it
+// measures only the cost of the code.
 func BenchmarkWrite(b *testing.B) {
 	ctx := context.Background()
 	for _, size := range benchSizes {
@@ -54,7 +54,7 @@ func BenchmarkWrite(b *testing.B) {
 	}
 }
 
-// forget removes a blob now and then, so that memory does not fill up.
+// forget deletes old blobs from time to time, so that memory does not fill up.
 func (s *setup) forget(ref blobref.Ref) {
 	s.old = append(s.old, ref)
 	if len(s.old) < 64 {

@@ -6,9 +6,10 @@ import (
 	"sync"
 )
 
-// commitment collects the results of the replicas and decides as early as possible. It is won when a majority is durable,
-// and lost when a majority has become impossible or the caller's context has ended. Replicas that end after the decision are
-// reported if they have failed and the write is won, or deleted if they are durable and the write is lost.
+// commitment collects the results of the replicas and decides the outcome of a write as early as possible. The write
+// succeeds ("is won") when a majority is durable, and fails ("is lost") when a majority has become impossible or the
+// caller's context has ended. A replica that ends after the decision is reported if it has failed although the write
+// succeeded, and deleted if it is durable although the write failed.
 type commitment struct {
 	w       *Writer
 	decided chan struct{}
@@ -109,7 +110,7 @@ func (c *commitment) finish(r *replica) {
 	}
 }
 
-// giveUp is called when the caller's context ends. Unless the result is decided already, the write is lost.
+// giveUp is called when the caller's context ends. Unless the outcome is decided already, the write fails.
 func (c *commitment) giveUp() {
 	c.mu.Lock()
 	var remove []*replica

@@ -8,8 +8,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Device stores replicas of blobs, on this machine or on another one. Its methods and errors mean what those of
-// [blob.Device] mean, and are safe for concurrent use. Every implementation must pass the tests of package devicetest.
+// Device stores replicas of blobs, on this node or on another node. Its methods and errors have the same meaning as
+// those of [blob.Device], and the methods are safe for concurrent use. Every implementation must pass the tests of
+// package devicetest.
 type Device interface {
 	ID() blobref.DeviceID
 	Create(ctx context.Context, ref blobref.Ref, back blobref.BackRef) (DeviceWriter, error)
@@ -23,14 +24,14 @@ type Device interface {
 	Close() error
 }
 
-// Remote is a device of another machine.
+// Remote is a device of another node.
 type Remote interface {
 	Device
-	// Up reports whether it has answered lately and accepts writes. It must not block.
+	// Up reports whether the device's node has responded recently and the device accepts writes. It must not block.
 	Up() bool
 }
 
-// IsLocal reports whether d is a device of this machine.
+// IsLocal reports whether d is a device of this node.
 func IsLocal(d Device) bool {
 	_, remote := d.(Remote)
 	return d != nil && !remote
@@ -50,10 +51,10 @@ type DeviceReader interface {
 	WriteRange(ctx context.Context, w io.Writer, off, n int64) (int64, error)
 }
 
-// Local is a device of this machine. Only such a device can be compacted or have a snapshot taken.
+// Local is a device of this node. Only such a device can be compacted or have a snapshot taken.
 type Local struct{ *blob.Device }
 
-// OpenLocal opens a device of this machine.
+// OpenLocal opens a device of this node.
 func OpenLocal(ctx context.Context, o blob.Options) (Device, error) {
 	d, err := blob.Open(ctx, o)
 	if err != nil {

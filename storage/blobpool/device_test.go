@@ -7,6 +7,6 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobpool/devicetest"
 )
 
-func TestLocalDevice(t *testing.T) {
+func TestLocalDeviceMeetsTheContract(t *testing.T) {
 	devicetest.Run(t, func(_ *testing.T, d blobpool.Device) blobpool.Device { return d })
 }

@@ -5,7 +5,7 @@
 //
 //   - [Writer.Commit] returns nil only after a majority of the replicas (ring.Ring.Quorum) is durable. The others are
 //     completed in the background. If one of them fails, it is reported as damage.
-//   - If several machines take data, that majority is on at least two of them.
+//   - If the devices of several nodes accept data, that majority is on at least two nodes.
 //   - If a device fails during a write, the write continues as long as a majority is possible. Devices that are known to be
 //     failed, suspect or full when the write begins are replaced by handoffs.
 //   - If a replica is missing or damaged, or its device has an I/O error, a read continues with the next replica at the same
@@ -22,8 +22,8 @@
 //
 // # Dependencies
 //
-// The package does not know how a ring is made, how damaged replicas are repaired (see package repair), or what a blob is
-// for.
+// The package does not know how a ring is built, how damaged replicas are repaired (see package repair), or what a blob
+// is for.
 //
 // # Locks
 //

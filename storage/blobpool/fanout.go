@@ -14,7 +14,7 @@ import (
 // Limits for a blob that is written to several devices. At most queueLen+2 chunks are in memory at a time.
 const (
 	chunkSize   = 256 << 10
-	shortChunk  = 64 << 10 // for the blobs beyond maxWhole: there may be thousands of slow clients
+	shortChunk  = 64 << 10 // for writes beyond the first maxWhole: there may be thousands of slow clients
 	maxWhole    = 64
 	queueLen    = 4
 	directLimit = blob.DefaultSmallLimit // devices buffer blobs up to this size in memory, so the caller's goroutine writes all replicas

@@ -16,7 +16,7 @@ import (
 type device struct {
 	id     blobref.DeviceID
 	dev    Device
-	remote Remote // dev, if it is of another machine
+	remote Remote // dev, if the device belongs to another node
 
 	uses    atomic.Int64 // readers, writers and others that use the device
 	retired atomic.Bool
@@ -131,7 +131,7 @@ func (p *Pool) note(d *device, err error) {
 		d.fullUntil.Store(time.Now().Add(p.cfg.SuspectFor).UnixNano())
 	case errors.As(err, &ce):
 		d.corrupt.Add(1)
-	case d.remote != nil && !d.remote.Up(): // its member is away, which says nothing about the disk
+	case d.remote != nil && !d.remote.Up(): // its node is unreachable, which says nothing about the disk
 	default:
 		d.ioErrors.Add(1)
 		if !d.failed.Load() {

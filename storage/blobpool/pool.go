@@ -52,7 +52,7 @@ type Pool struct {
 	damage              atomic.Pointer[func(Damage)]
 	moves               atomic.Uint64 // number of calls of RemoveReplicas
 	chunks, shortChunks sync.Pool
-	fanouts             atomic.Int32 // that are being written
+	fanouts             atomic.Int32 // number of blobs that are being written through a fanout
 	closed              atomic.Bool
 
 	mu         sync.Mutex     // serializes changes of view
@@ -63,11 +63,11 @@ type Pool struct {
 type view struct {
 	ring    *ring.Ring
 	devices []*device // indexed by ID; nil if the device is not attached
-	shared  bool      // the ring has devices on several machines
-	spread  bool      // several of these take data, and a write must be durable on two
+	shared  bool      // the ring has devices on several nodes
+	spread  bool      // several nodes accept data, so a write must be durable on two nodes
 }
 
-// setRing sets the ring and what follows from it.
+// setRing sets the ring and the fields that are derived from it.
 func (v *view) setRing(r *ring.Ring) {
 	all, taking := map[string]bool{}, map[string]bool{}
 	for _, d := range r.All() {
@@ -84,7 +84,7 @@ func (v *view) node(id blobref.DeviceID) string {
 	return d.Node
 }
 
-// apart reports whether replicas are on as many machines as a write needs.
+// apart reports whether the replicas are on as many different nodes as a write needs.
 func (v *view) apart(rs []*replica) bool {
 	return !v.spread || slices.ContainsFunc(rs, func(r *replica) bool { return v.node(r.d.id) != v.node(rs[0].d.id) })
 }
@@ -192,7 +192,7 @@ func (p *Pool) Attached() []blobref.DeviceID {
 	return ids
 }
 
-// Local returns the IDs of the attached devices of this machine in ascending order.
+// Local returns the IDs of the attached devices of this node in ascending order.
 func (p *Pool) Local() (ids []blobref.DeviceID) {
 	for _, d := range p.view.Load().devices {
 		if d != nil && d.remote == nil {
@@ -202,7 +202,7 @@ func (p *Pool) Local() (ids []blobref.DeviceID) {
 	return ids
 }
 
-// Shared reports whether the ring has devices on several machines, whose pools move replicas too.
+// Shared reports whether the ring has devices on several nodes, whose pools move replicas too.
 func (p *Pool) Shared() bool { return p.view.Load().shared }
 
 // Acquire returns an attached device. The device cannot be removed until the caller has called release. ok is false if it is

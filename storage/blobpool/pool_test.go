@@ -67,7 +67,7 @@ func TestWriteAndRead(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidWritesAreRefused(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	ctx := context.Background()
 	if _, err := s.pool.Create(ctx, 0, blobpool.MaxBlob+1, nil); !errors.Is(err, blobpool.ErrTooLarge) {
@@ -115,7 +115,7 @@ func TestAbortLeavesNothing(t *testing.T) {
 	}
 }
 
-func TestCancelledCommit(t *testing.T) {
+func TestCancelledCommitLeavesNoPartialBlob(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	w, err := s.pool.Create(context.Background(), 0, 4<<20, nil)
 	testutil.Must(t, err)
@@ -124,17 +124,17 @@ func TestCancelledCommit(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if err := w.Commit(ctx); err == nil {
-		return // the majority was faster: the blob exists
+		return // the majority committed before the cancellation, so the blob exists
 	} else if !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
+		t.Errorf("Commit with a canceled context: %v, want nil or context.Canceled", err)
 	}
 	testutil.Eventually(s.t, "what was durable is removed", func() bool {
 		return len(s.holders(w.Ref())) == 0 && s.pool.Writing(1)+s.pool.Writing(2)+s.pool.Writing(3) == 0
 	})
 }
 
-// A device that fails while a blob is written drops out; two of three are enough, one is not.
-func TestDeviceFailsDuringWrite(t *testing.T) {
+// A write continues without a device that fails. Two of three replicas are enough, but one is not.
+func TestWriteSurvivesTheFailureOfAMinority(t *testing.T) {
 	for _, size := range []int{1000, 600_000, 8 << 20} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
 			s := newSetup(t, 3, 3)
@@ -164,7 +164,7 @@ func TestDeviceFailsDuringWrite(t *testing.T) {
 				t.Errorf("usage of the broken device: %+v", u)
 			}
 
-			// One of three left: no majority.
+			// Only one of three devices is left, which is no majority.
 			s.disks[3].failWrites(syscall.EIO)
 			ref, err := s.put(0, data)
 			if !errors.Is(err, blobpool.ErrUnavailable) {
@@ -190,7 +190,7 @@ func TestHandoffReplacesAPrimary(t *testing.T) {
 	if d := s.damages(); len(d) != 1 || d[0].Device != down || !errors.Is(d[0].Err, blobpool.ErrHandoff) {
 		t.Errorf("damage %v", d)
 	}
-	// Only the handoff has a copy: it is found.
+	// A read finds the blob even if only the handoff has a replica.
 	for _, id := range s.primaries(part) {
 		testutil.Must(t, s.disks[id].dev.Delete(context.Background(), ref))
 	}
@@ -289,7 +289,7 @@ func TestOnlyReplicaDamagedIsAnError(t *testing.T) {
 	}
 }
 
-func TestReadErrorsOfOneDevice(t *testing.T) {
+func TestReadSurvivesErrorsOfOneDevice(t *testing.T) {
 	s := newSetup(t, 3, 3)
 	data := body(4, 500_000)
 	ref := s.mustPut(1, data)
@@ -324,7 +324,7 @@ func TestErrorOfTheReceiverIsNoDamage(t *testing.T) {
 	defer r.Close()
 	n, err := r.WriteRange(context.Background(), &hangUp{after: 300_000}, 0, r.Size())
 	if !errors.Is(err, errClient) || n > 300_000 {
-		t.Errorf("%d, %v", n, err)
+		t.Errorf("WriteRange to a client that hangs up = %d, %v; want at most 300000 bytes and the error of the client", n, err)
 	}
 	if d := s.damages(); len(d) != 0 {
 		t.Errorf("damage %v", d)
@@ -364,8 +364,8 @@ func TestRemoveDeviceWaitsForReaders(t *testing.T) {
 	testutil.Must(t, r.Close())
 }
 
-// A device that hangs holds up neither the write nor the answer.
-func TestStalledDevice(t *testing.T) {
+// A device that hangs blocks neither the write nor the commit.
+func TestStalledDeviceDoesNotBlockWrites(t *testing.T) {
 	s := newSetupStall(t, 3, 3, 500*time.Millisecond)
 	hang := make(chan struct{})
 	data := body(3, 16<<20)
@@ -385,7 +385,7 @@ func TestStalledDevice(t *testing.T) {
 	}
 }
 
-// With one copy the pool adds nothing to a write: no goroutine, no allocation, no buffer.
+// With one replica the pool adds nothing to a write: no goroutine, no allocation, no buffer.
 func TestOneReplicaHasNoOverhead(t *testing.T) {
 	s := newSetup(t, 1, 1)
 	piece := make([]byte, 64<<10)
@@ -397,7 +397,7 @@ func TestOneReplicaHasNoOverhead(t *testing.T) {
 		_, err := w.Write(piece)
 		testutil.Must(t, err)
 	})
-	// The memory file system allocates as it grows; the device writes 1 MiB at a time or so.
+	// The memory file system allocates as its files grow, and the device writes about 1 MiB at a time.
 	if allocs >= 1 {
 		t.Errorf("%v allocations for a write of 64 KiB", allocs)
 	}
@@ -406,8 +406,8 @@ func TestOneReplicaHasNoOverhead(t *testing.T) {
 	}
 }
 
-// A device that cannot delete holds up only the blobs it has.
-func TestDeleteOnABrokenDevice(t *testing.T) {
+// If a device cannot delete, only the deletion of the blobs on that device is postponed.
+func TestBrokenDevicePostponesOnlyItsOwnDeletions(t *testing.T) {
 	s := newSetup(t, 3, 1)
 	var refs []blobref.Ref
 	for i := range 30 {
@@ -417,7 +417,7 @@ func TestDeleteOnABrokenDevice(t *testing.T) {
 	err := s.pool.Delete(context.Background(), refs...)
 	var left *blobpool.DeleteError
 	if !errors.As(err, &left) || len(left.Refs) == 0 {
-		t.Fatalf("%v", err)
+		t.Fatalf("Delete with a broken device: %v, want a DeleteError with blobs", err)
 	}
 	for _, ref := range refs {
 		if pending := slices.Contains(left.Refs, ref); !pending && slices.Contains(s.primaries(ref.Partition), 2) {

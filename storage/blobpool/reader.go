@@ -52,7 +52,7 @@ func (r *Reader) next(ctx context.Context) error {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("blobpool: open %s: %w", r.ref.ID, err)
 		}
-		// Moves by other machines are not counted, so a shared pool always looks twice.
+		// Moves by other nodes are not counted, so a shared pool always searches twice.
 		if moves == r.p.moves.Load() && v == r.p.view.Load() && !(first && v.shared) {
 			return r.nowhere(v)
 		}
@@ -62,7 +62,7 @@ func (r *Reader) next(ctx context.Context) error {
 	}
 }
 
-// search tries all devices: healthy primaries first, of these the local ones first, and broken devices last.
+// search tries all devices: healthy primaries first, local before remote, and broken devices last.
 func (r *Reader) search(ctx context.Context, v *view) bool {
 	for _, local := range [...]bool{true, false} {
 		for _, id := range v.ring.Devices(r.ref.Partition) {

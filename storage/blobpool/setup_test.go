@@ -29,12 +29,12 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 type disk struct {
 	mem     *vfs.MemFS
 	dev     *blob.Device
-	failing atomic.Pointer[error] // of writes and syncs
-	reads   atomic.Pointer[error] // of reads
+	failing atomic.Pointer[error] // error for writes and syncs
+	reads   atomic.Pointer[error] // error for reads
 	stall   atomic.Pointer[chan struct{}]
 }
 
-// MaybeError meets segment files only: what becomes of the index engine on a dying disk is the matter of package blob.
+// MaybeError injects errors into segment files only. Package blob tests how the index behaves on a failing disk.
 func (d *disk) MaybeError(op errorfs.Op) error {
 	if !strings.Contains(op.Path, "segments") {
 		return nil
@@ -68,7 +68,7 @@ type setup struct {
 	mu     sync.Mutex
 	damage []blobpool.Damage
 
-	old []blobref.Ref // of benchmarks
+	old []blobref.Ref // blobs that benchmarks have written
 }
 
 func newSetup(t testing.TB, n, replicas int) *setup {
@@ -168,7 +168,7 @@ func (s *setup) check(ref blobref.Ref, want []byte) {
 	}
 }
 
-// holders lists the devices that have a copy, once background work is done.
+// holders returns the devices that have a replica, after the background work is done.
 func (s *setup) holders(ref blobref.Ref) (ids []blobref.DeviceID) {
 	for id, d := range s.disks {
 		if _, err := d.dev.Stat(context.Background(), ref); err == nil {

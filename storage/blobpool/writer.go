@@ -23,7 +23,7 @@ type Writer struct {
 	skipped  []blobref.DeviceID // primaries that were skipped
 	fan      *fanout            // nil if the caller's goroutine writes all replicas
 
-	first [1]*replica // memory for copies if there is only one replica
+	first [1]*replica // backing array that saves an allocation if there is only one replica
 	one   replica
 }
 
@@ -126,7 +126,7 @@ func (w *Writer) start(ctx context.Context, v *view, owner blobref.BackRef) erro
 			}
 		}
 	}
-	if len(w.replicas) > 0 && !v.apart(w.replicas) { // one more, on another machine
+	if len(w.replicas) > 0 && !v.apart(w.replicas) { // add a replica on another node
 		for _, id := range slices.AppendSeq(slices.Clone(primaries), v.ring.Handoffs(w.ref.Partition)) {
 			if !v.apart(w.replicas) && v.node(id) != v.node(w.replicas[0].d.id) {
 				try(id, true)
@@ -175,7 +175,7 @@ func (w *Writer) failure(ctx context.Context, n int, errs []error) error {
 		class = ErrUnavailable
 	}
 	if n >= w.quorum {
-		errs = append(errs, errors.New("all are on one machine"))
+		errs = append(errs, errors.New("all replicas are on one node"))
 	}
 	return fmt.Errorf("%w: %d copies of %d needed: %w", class, n, w.quorum, errors.Join(errs...))
 }

@@ -1,5 +1,6 @@
-// Package blobref names a blob: the vocabulary that the device store (blob), the view over devices
-// (blobs), placement (ring) and the records of the domain share. It knows nothing of any of them.
+// Package blobref defines the types that identify a blob. They are shared by the packages for a single device (blob),
+// for several devices (blobpool) and for placement (ring), and by the records that refer to blobs. It depends on none
+// of them.
 package blobref
 
 import (
@@ -10,20 +11,20 @@ import (
 	"math"
 )
 
-// ID names a blob for ever: 16 random bytes, never reused.
+// ID identifies a blob. It consists of 16 random bytes and is never reused.
 type ID [16]byte
 
-// NewID makes a random ID.
+// NewID returns a random ID.
 func NewID() ID {
 	var id ID
 	rand.Read(id[:]) // never fails: crypto/rand crashes the program instead
 	return id
 }
 
-// String is the ID in hex.
+// String returns the ID in hex.
 func (id ID) String() string { return hex.EncodeToString(id[:]) }
 
-// ParseID reads the hex form.
+// ParseID parses an ID in hex.
 func ParseID(s string) (ID, error) {
 	var id ID
 	if len(s) != 2*len(id) {
@@ -38,11 +39,11 @@ func ParseID(s string) (ID, error) {
 // Partition is a slot of the ring, 0 to 2^P-1.
 type Partition uint32
 
-// DeviceID numbers a device of the ring, from 1, never reused.
+// DeviceID identifies a device of the ring. IDs start at 1 and are never reused.
 type DeviceID uint16
 
-// Ref is what a record keeps to find a blob again: the ring maps Partition to devices, and each
-// device's own index maps ID to a place.
+// Ref is what a record stores to find a blob: the ring maps Partition to devices, and the index of each device maps ID
+// to a place.
 type Ref struct {
 	ID        ID
 	Partition Partition
@@ -79,9 +80,10 @@ func ParsePlacement(n uint64) (Partition, Layout, error) {
 	return Partition(n), layout, layout.Validate()
 }
 
-// MaxOwnerLen bounds Owner.
+// MaxOwnerLen is the maximum length of a BackRef.
 const MaxOwnerLen = 1400
 
-// BackRef is an opaque note written in the blob's header: which record refers to it. The collector hands it back
-// to the domain to ask whether a blob is still referred to. At most MaxOwnerLen bytes.
+// BackRef is an opaque back reference in the header of a blob. It names the record that refers to the blob. The
+// collector passes it to the owner of the record to find out whether the blob is still needed. It has at most
+// MaxOwnerLen bytes.
 type BackRef []byte

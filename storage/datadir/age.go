@@ -13,8 +13,8 @@ import (
 // that store were used, bodies that it does not know would be removed as orphans.
 var ErrOtherStore = errors.New("this is not the store that was served last")
 
-// Age distinguishes copies of a store. The store counts the starts of its server in a row, and the data directory
-// counts them in its manifest.
+// Age distinguishes copies of a store. The number of starts of a server is recorded both in a row of the store and in
+// the manifest of the data directory.
 type Age struct {
 	Region string `json:"region"`
 	Starts int64  `json:"starts"`
@@ -63,7 +63,7 @@ func readAge(ctx context.Context, store kv.Store) (a Age, err error) {
 // the store has the higher number, which Check accepts.
 func countStart(ctx context.Context, store kv.Store, dir *Dir) error {
 	if dir.Membership() != nil {
-		return dir.SetStarted(0) // its store is compared with its log instead
+		return dir.SetStarted(0) // the store of a node is compared with its log instead
 	}
 	a, err := readAge(ctx, store)
 	if err != nil {

@@ -22,9 +22,8 @@
 // behind. A directory with a newer schema is refused and not changed. A directory with an older one is migrated in
 // steps, which can be repeated after a crash. Files are written durably and atomically.
 //
-// [OpenStore] and [OpenDevices] open the store and the devices that the data directories of a server hold. Neither
-// takes an empty directory for a new store or device once the server has started, because its disk may only be
-// unmounted.
+// [OpenStore] and [OpenDevices] open the store and the devices in the data directories of a server. Once the server has
+// started, neither treats an empty directory as a new store or device, because its disk may only be unmounted.
 //
 // The package needs a local file system with flock. It does not know what the rows and the blobs mean.
 package datadir
@@ -87,8 +86,8 @@ type Dir struct {
 	fresh    bool
 }
 
-// Open locks a data directory. It makes the directory if it is missing or empty, and migrates it if it has an older
-// schema. The caller must call Close.
+// Open locks a data directory. It creates the data directory if path is missing or empty, and migrates it if it has an
+// older schema. The caller must call Close.
 func Open(path string) (*Dir, error) { return open(path, current()) }
 
 // OpenExisting is like Open, but fails if there is no data directory.
@@ -107,8 +106,8 @@ func OpenExisting(path string) (*Dir, error) {
 }
 
 // CheckOwner returns an error if root runs a command on the directory of a server that runs as another user. That
-// server could not use files that root makes there: the kernel does not allow hard links to files of other users, so
-// later backups would lack them. And root would follow symbolic links that the other user has made.
+// server could not use files that root creates there: the kernel does not allow hard links to files of other users, so
+// later backups would lack them. And root would follow symbolic links that the other user has created.
 func CheckOwner(path string) error {
 	fi, err := os.Stat(DeviceDir(path))
 	if err != nil {
@@ -126,7 +125,7 @@ func open(path string, l layout) (_ *Dir, err error) {
 		return nil, fmt.Errorf("data directory: %w", err)
 	}
 	d := &Dir{path: path}
-	// Read the manifest before making the lock file, so that other and newer directories are not changed.
+	// Read the manifest before creating the lock file, so that foreign and newer directories are not changed.
 	if err := d.readManifest(l); err != nil {
 		return nil, err
 	}
@@ -138,7 +137,8 @@ func open(path string, l layout) (_ *Dir, err error) {
 			d.Close()
 		}
 	}()
-	// Read it again under the lock, because another process may have made or migrated the directory meanwhile.
+	// Read the manifest again under the lock, because another process may have created or migrated the directory
+	// meanwhile.
 	if err := d.readManifest(l); err != nil {
 		return nil, err
 	}
@@ -161,13 +161,13 @@ func (d *Dir) Path() string { return d.path }
 // ID returns the id of the server, which is chosen on the first start.
 func (d *Dir) ID() string { return d.manifest.ID }
 
-// Fresh reports whether Open has made the directory.
+// Fresh reports whether Open has created the data directory.
 func (d *Dir) Fresh() bool { return d.fresh }
 
 // Store returns the directory of the store.
 func (d *Dir) Store() string { return StoreDir(d.path) }
 
-// Snapshots returns the directory for snapshots of the store. They are removed when the process that made them ends, or
+// Snapshots returns the directory for snapshots of the store. They are removed when the process that took them ends, or
 // on the next start.
 func (d *Dir) Snapshots() string { return filepath.Join(d.path, "snapshots") }
 
@@ -256,7 +256,7 @@ func (d *Dir) readManifest(l layout) error {
 }
 
 // checkEmpty returns an error if the directory has other content, for example because --data is mistyped. Files that a
-// first start makes before the manifest are allowed.
+// first start creates before the manifest are allowed.
 func (d *Dir) checkEmpty() error {
 	entries, err := os.ReadDir(d.path)
 	if err != nil {

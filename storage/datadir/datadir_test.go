@@ -37,7 +37,7 @@ func TestOpenTwiceIsRefusedAndReleasedByClose(t *testing.T) {
 	}
 }
 
-func TestSecretsAreMadeOnceAndPrivate(t *testing.T) {
+func TestSecretsAreCreatedOnceAndPrivate(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), current())
 	key, err := d.NodeKey()
 	if err != nil || len(key) != 32 {
@@ -55,7 +55,7 @@ func TestSecretsAreMadeOnceAndPrivate(t *testing.T) {
 	}
 }
 
-// A new key beside a store full of secrets sealed by the old one would make them unreadable for ever.
+// A new key would make the secrets in the store, which are encrypted with the old key, unreadable forever.
 func TestLostNodeKeyIsNotReplaced(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), current())
 	if err := os.MkdirAll(d.Store(), 0o700); err != nil {
@@ -72,7 +72,7 @@ func TestLostNodeKeyIsNotReplaced(t *testing.T) {
 	}
 }
 
-func TestDamagedSecret(t *testing.T) {
+func TestDamagedNodeKeyIsRefused(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), current())
 	if err := os.WriteFile(filepath.Join(d.Path(), "node.key"), []byte("abcd\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func TestMigrationRunsEachStepOnceInOrder(t *testing.T) {
 	if _, err := open(path, l); !errors.Is(err, fail) || !strings.Contains(err.Error(), "step 2") {
 		t.Fatalf("failing step: %v", err)
 	}
-	// What was done stays done; the step that failed runs again.
+	// Completed steps are not repeated, but the step that failed runs again.
 	at = 0
 	mustOpen(t, path, l).Close()
 	if got := fmt.Sprint(ran); got != "[1 2 2 3]" {
@@ -144,7 +144,7 @@ func TestMigrationRunsEachStepOnceInOrder(t *testing.T) {
 	}
 }
 
-func TestMigrationWithoutAWay(t *testing.T) {
+func TestMigrationWithAMissingStepFails(t *testing.T) {
 	path := t.TempDir()
 	mustOpen(t, path, layout{schema: 1}).Close()
 	if _, err := open(path, layout{schema: 3, steps: []step{{2, "late", nil}}}); err == nil {
@@ -152,7 +152,7 @@ func TestMigrationWithoutAWay(t *testing.T) {
 	}
 }
 
-func TestServerFile(t *testing.T) {
+func TestServerFileIsWrittenAndRemoved(t *testing.T) {
 	d := mustOpen(t, t.TempDir(), current())
 	if _, err := ReadServer(d.Path()); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("no server: %v", err)
@@ -183,7 +183,7 @@ func TestClaimDevice(t *testing.T) {
 	}
 	for _, other := range []Device{{Region: "r2", ID: 2}, {Region: "r1", ID: 3}} {
 		if err := ClaimDevice(path, other, true); !errors.Is(err, ErrForeign) {
-			t.Errorf("%+v: %v", other, err)
+			t.Errorf("ClaimDevice as %+v: %v, want ErrForeign", other, err)
 		}
 	}
 	// A disk that is not mounted leaves an empty mount point.
@@ -191,7 +191,7 @@ func TestClaimDevice(t *testing.T) {
 	if err := ClaimDevice(empty, mine, false); !errors.Is(err, ErrDeviceMissing) {
 		t.Errorf("empty directory: %v", err)
 	}
-	// Somebody else's blobs are not taken over.
+	// A directory with foreign blobs is not claimed.
 	if err := os.Mkdir(DeviceDir(empty), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -218,7 +218,8 @@ func TestStartedIsRemembered(t *testing.T) {
 	}
 }
 
-// A directory that others may write into, as the operator made it, would let them answer the commands of the admin API.
+// If the operator has created a directory that other users may write to, they could respond to the commands of the
+// admin API.
 func TestDirectoriesAreClosedToOthers(t *testing.T) {
 	store, device := filepath.Join(t.TempDir(), "store"), filepath.Join(t.TempDir(), "device")
 	check := func(path string, want fs.FileMode) {
@@ -227,7 +228,7 @@ func TestDirectoriesAreClosedToOthers(t *testing.T) {
 			t.Errorf("%s: %v %v, want %v", path, fi.Mode(), err, want)
 		}
 	}
-	for range 2 { // as they are made, and when they are there
+	for range 2 { // first for new directories, then for existing ones
 		for _, path := range []string{store, device} {
 			if err := errors.Join(os.MkdirAll(path, 0o700), os.Chmod(path, 0o777|fs.ModeSetgid)); err != nil {
 				t.Fatal(err)

@@ -90,7 +90,7 @@ func PrepareDevice(path string) error {
 	return errors.Join(probe.Close(), os.Remove(probe.Name()))
 }
 
-// UnclaimDevice undoes ClaimDevice if the device could not be made.
+// UnclaimDevice undoes ClaimDevice if the device could not be created.
 func UnclaimDevice(path string) error {
 	name := filepath.Join(path, deviceFile)
 	return errors.Join(os.Remove(copyName(name)), os.Remove(name))
@@ -101,7 +101,7 @@ func UnclaimDevice(path string) error {
 func (d *Dir) Started() bool { return d.manifest.Started }
 
 // SetStarted records a successful start. starts is the number of starts in the store; 0 means unknown. The start has
-// proved that the small files are undamaged, so SetStarted also makes missing copies of them.
+// proved that the small files are undamaged, so SetStarted also creates missing copies of them.
 func (d *Dir) SetStarted(starts int64) error {
 	d.manifest.Started, d.manifest.Starts = true, starts
 	key := filepath.Join(d.path, "node.key")
@@ -115,7 +115,7 @@ func (d *Dir) SetStarted(starts int64) error {
 // Starts returns the number that SetStarted has recorded last.
 func (d *Dir) Starts() int64 { return d.manifest.Starts }
 
-// ForgetStarts resets that number, so that any store is accepted.
+// ForgetStarts resets the recorded number of starts, so that any store is accepted.
 func (d *Dir) ForgetStarts() error {
 	d.manifest.Starts = 0
 	return d.writeManifest()

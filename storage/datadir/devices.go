@@ -19,8 +19,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// DefaultReplicas is the number of replicas of a blob unless the operator chooses one. A ring with fewer devices makes
-// fewer.
+// DefaultReplicas is the number of replicas of a blob unless the operator chooses another. A ring with fewer devices
+// keeps fewer replicas.
 const DefaultReplicas = 3
 
 // ClusterOverload is so high that the ring keeps replicas on different nodes whatever the weights are.
@@ -126,7 +126,7 @@ func (ds *Devices) Candidate(path, zone string, weight float64) (d ring.Device, 
 		return d, fmt.Errorf("%w: %s is device %d already", ErrDeviceExists, path, have.ID)
 	}
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		// If its disk is not mounted, a directory made here would be on another disk.
+		// If its disk is not mounted, a directory created here would be on another disk.
 		return d, fmt.Errorf("%w: %s does not exist: mount its disk, then make the directory", ErrUnusable, path)
 	}
 	if have, err := ReadDevice(path); err == nil {
@@ -197,13 +197,13 @@ func (ds *Devices) openDevice(ctx context.Context, d ring.Device) (_ blobpool.De
 		Dir: dir, Device: d.ID, OpenFiles: ds.cfg.OpenFiles, Logger: ds.cfg.Logger.With("part", "blob"),
 	})
 	if err != nil && mayCreate && errors.Is(was, fs.ErrNotExist) {
-		// The device could not be made. Leave the directory as it was, for another try.
+		// The device could not be created. Leave the directory as it was, for another try.
 		err = errors.Join(err, os.RemoveAll(dir), UnclaimDevice(d.Hint))
 	}
 	return dev, err
 }
 
-// describe describes the device of a data directory on this machine.
+// describe returns the ring's description of the device in a data directory of this node.
 func (ds *Devices) describe(path, zone string, weight float64) ring.Device {
 	if weight == 0 {
 		weight = SizeGiB(path)
@@ -286,7 +286,7 @@ func (ds *Devices) checkQuorum() error {
 		})
 		ways := "give an empty directory on another disk by a further --data"
 		if up > 0 {
-			ways += fmt.Sprintf(", or keep fewer replicas by --replicas %d", 2*up-1) // of which up are a majority
+			ways += fmt.Sprintf(", or keep fewer replicas by --replicas %d", 2*up-1) // the most replicas of which the open devices are a majority
 		}
 		return fmt.Errorf("%w; to start without what is missing, %s", err, ways)
 	}

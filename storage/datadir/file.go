@@ -92,7 +92,7 @@ func ReadServer(path string) (Server, error) {
 	return s, nil
 }
 
-// makeDataDir makes a data directory. If the directory exists, it removes the write permission of other users.
+// makeDataDir creates a data directory. If the directory exists, it removes the write permission of other users.
 func makeDataDir(path string) error {
 	err := os.MkdirAll(path, 0o700)
 	if err == nil {

@@ -19,8 +19,8 @@ var ErrInCluster = errors.New("this server is a node of a cluster")
 
 // Membership is what a node needs before it can read the store.
 type Membership struct {
-	Address string            `json:"address"`         // where it listens for other nodes
-	Seeds   map[string]string `json:"seeds,omitempty"` // addresses of the nodes when it joined; none if it is the first
+	Address string            `json:"address"`         // where the node listens for other nodes
+	Seeds   map[string]string `json:"seeds,omitempty"` // addresses of the nodes when this node joined; none for the first node
 
 	ComputeOnly bool `json:"computeOnly,omitempty"` // its directory has no replica of the store, and is no device
 }
@@ -28,7 +28,7 @@ type Membership struct {
 // Membership returns nil unless the server is a node of a cluster.
 func (d *Dir) Membership() *Membership { return d.manifest.Membership }
 
-// SetMembership records that the server is a node, or with nil that it is alone again.
+// SetMembership records that the server is a node of a cluster or, if m is nil, that it is a single server again.
 func (d *Dir) SetMembership(m *Membership) error {
 	d.manifest.Membership, d.manifest.Starts, d.manifest.Schema = m, 0, current().schema
 	if m != nil {
@@ -43,7 +43,7 @@ func (d *Dir) Log() string { return filepath.Join(d.path, "store-log") }
 // Used reports whether a server has stored anything in the directory.
 func (d *Dir) Used() bool { return d.Started() || d.hasStore() }
 
-// sharedFiles are the files beside the node key that are the same on all nodes.
+// sharedFiles returns the files other than the node key that are the same on all nodes.
 func sharedFiles() []string { return []string{"tls/ca.pem", "tls/ca.key", "instance-identity.pem"} }
 
 // SharedFiles returns the files that a new node gets.
@@ -60,7 +60,7 @@ func (d *Dir) SharedFiles() (map[string][]byte, error) {
 	return files, nil
 }
 
-// Join gives a directory that was not used the secrets of a cluster, and makes it that of a node.
+// Join writes the secrets of a cluster to an unused directory, and makes it the directory of a node.
 func (d *Dir) Join(m *Membership, nodeKey []byte, files map[string][]byte) error {
 	if d.Used() {
 		return fmt.Errorf("%s: %w", d.path, fs.ErrExist)

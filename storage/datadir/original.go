@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// originalFile contains its own time of birth. No program that copies files can keep that time; a snapshot of a disk
-// does.
+// originalFile is a file that contains its own creation time. No program that copies files can preserve that time, but
+// a snapshot of a disk does.
 const originalFile = "original"
 
-// birth returns the time at which a file was made, or its inode if the file system does not record that.
+// birth returns the time at which a file was created, or its inode if the file system does not record that time.
 func birth(name string) (string, error) {
 	var x unix.Statx_t
 	if unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_BTIME, &x) == nil && x.Mask&unix.STATX_BTIME != 0 {
@@ -27,7 +27,8 @@ func birth(name string) (string, error) {
 	return fmt.Sprintf("inode %d\n", s.Ino), nil
 }
 
-// Copied reports whether the directory is a copy of the one for which MarkOriginal was called last. In doubt it is.
+// Copied reports whether the directory is a copy of the directory for which MarkOriginal was called last. In doubt it
+// returns true.
 func (d *Dir) Copied() bool {
 	name := filepath.Join(d.path, originalFile)
 	recorded, err := os.ReadFile(name)
@@ -38,8 +39,8 @@ func (d *Dir) Copied() bool {
 	return err != nil || born != string(recorded)
 }
 
-// MarkOriginal makes Copied false for this directory, and true for its copies. An earlier copy is told even if it is
-// written into the existing files.
+// MarkOriginal makes Copied false for this directory, and true for its copies. An earlier copy is detected even if it
+// is written over the existing files.
 func (d *Dir) MarkOriginal() error {
 	name := filepath.Join(d.path, originalFile)
 	f, err := os.OpenFile(name+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

@@ -10,8 +10,8 @@ import (
 	"os"
 )
 
-// Small files that cannot be made again have a copy, which begins with its checksum. Otherwise, a single damaged bit in
-// a key or an id could make all data useless.
+// Small files that cannot be regenerated have a copy, which begins with its checksum. Otherwise, a single damaged bit
+// in a key or an id could make all data useless.
 
 // copyName returns the name of a file's copy.
 func copyName(name string) string { return name + ".copy" }
@@ -21,7 +21,7 @@ func checksumLine(data []byte) []byte {
 	return append(hex.AppendEncode(nil, sum[:]), '\n')
 }
 
-// writeWithCopy writes a file and its copy. It writes the copy first, because readWithCopy prefers that one.
+// writeWithCopy writes a file and its copy. It writes the copy first, because readWithCopy prefers the copy.
 func writeWithCopy(name string, data []byte, mode fs.FileMode) error {
 	if err := WriteFile(copyName(name), append(checksumLine(data), data...), mode); err != nil {
 		return err
@@ -29,7 +29,7 @@ func writeWithCopy(name string, data []byte, mode fs.FileMode) error {
 	return WriteFile(name, data, mode)
 }
 
-// readWithCopy returns the content of a file, or that of its copy if the copy is undamaged and differs. If mend is
+// readWithCopy returns the content of a file, or that of its copy if the copy is undamaged and differs. If repair is
 // true, it also replaces the damaged file and keeps it under another name.
 func readWithCopy(name string, repair bool) ([]byte, error) {
 	data, err := os.ReadFile(name)
@@ -60,8 +60,8 @@ func readWithCopy(name string, repair bool) ([]byte, error) {
 	return kept, nil
 }
 
-// keepCopy makes the copy of a file if it is missing or damaged. data is the content of the file, which must be known
-// to be right.
+// keepCopy writes the copy of a file if the copy is missing or damaged. data is the content of the file, which must be
+// known to be right.
 func keepCopy(name string, data []byte) error {
 	want := append(checksumLine(data), data...)
 	if have, err := os.ReadFile(copyName(name)); err == nil && bytes.Equal(have, want) {

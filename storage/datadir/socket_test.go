@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// The address of a UNIX socket has 108 bytes; the directory may have a longer name.
+// The address of a UNIX socket has at most 108 bytes, but the path of the directory may be longer.
 func TestAdminSocket(t *testing.T) {
 	ctx := context.Background()
 	for _, name := range []string{"d", strings.Repeat("long/", 60) + "d"} {
@@ -32,7 +32,7 @@ func TestAdminSocket(t *testing.T) {
 			t.Errorf("mode %v, %v", fi.Mode(), err)
 		}
 		hello(t, path, l)
-		// What a kill leaves: the file, and nobody behind it.
+		// A killed server leaves the socket file without a listener.
 		if err := l.(*socketListener).Listener.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -73,7 +73,7 @@ func hello(t *testing.T, path string, l net.Listener) {
 	}
 }
 
-// The token of earlier versions would stay good for one that is put back, and is no use to this one.
+// This version does not use the token, but it would still be valid if an earlier version were run again.
 func TestAdminTokenOfEarlierVersionsIsRemoved(t *testing.T) {
 	path := t.TempDir()
 	mustOpen(t, path, current()).Close()

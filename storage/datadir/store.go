@@ -127,7 +127,8 @@ func (s *Store) Warnings() []string {
 	return found
 }
 
-// mirrorStore makes c the configuration of a store with three replicas, if the server has or is to get them.
+// mirrorStore changes c to the configuration of a store with three replicas, if the server has three or should get
+// them.
 func (s *Store) mirrorStore(ctx context.Context, c *local.Config) error {
 	replicas := s.cfg.Replicas
 	switch {
@@ -208,12 +209,12 @@ func (s *Store) replicaDirs() ([]string, error) {
 		}
 	}
 	epoch := func(path string) uint64 { return mirrorfs.Epoch(StoreDir(path)) }
-	for _, path := range s.dir.OtherStoreReplicas() { // like devices, they need not be named again
+	for _, path := range s.dir.OtherStoreReplicas() { // like devices, they need no --data flag on later starts
 		if len(s.cfg.DataDirs) < mirrorfs.Replicas && !slices.Contains(dirs, path) && epoch(path) > 0 {
 			dirs = append(dirs, path)
 		}
 	}
-	// a replaced disk may be back
+	// a disk that was replaced may have been mounted again
 	slices.SortStableFunc(dirs[1:], func(a, b string) int { return cmp.Compare(epoch(b), epoch(a)) })
 	dirs = append(dirs, fresh...)
 	return dirs[:min(len(dirs), mirrorfs.Replicas)], nil

@@ -12,8 +12,8 @@ import (
 // StoreDir returns the directory of the store, or of its replica, in a data directory.
 func StoreDir(path string) string { return filepath.Join(path, "store") }
 
-// identityFiles are what a further directory needs beside a replica of the store to take the place of the first. The
-// manifest is last.
+// identityFiles returns the files that another directory needs, in addition to a replica of the store, to take the
+// place of the first directory. The manifest is last.
 func identityFiles() []string {
 	return append(sharedFiles(), "node.key.copy", "node.key", "aureole.json.copy", "aureole.json")
 }
@@ -22,7 +22,7 @@ func identityFiles() []string {
 func (d *Dir) StoreReplicas() []string { return d.manifest.StoreReplicas }
 
 // OtherStoreReplicas returns the other directories of StoreReplicas that still belong to this server. If this directory
-// is not among them, it may be a copy, and they are the original's.
+// is not in StoreReplicas, it may be a copy, and the directories belong to the original.
 func (d *Dir) OtherStoreReplicas() []string {
 	own, err := filepath.Abs(d.path)
 	if err != nil || !slices.Contains(d.StoreReplicas(), own) {
@@ -49,7 +49,7 @@ func (d *Dir) checkReplicaDir(path string) error {
 	return nil
 }
 
-// checkNewReplicaDir returns an error if a replica of the store and the keys would replace files of somebody else in a
+// checkNewReplicaDir returns an error if a replica of the store and the keys would overwrite foreign files in a
 // directory.
 func (d *Dir) checkNewReplicaDir(path string) error {
 	if _, err := ReadManifest(path); err == nil || slices.Contains(d.StoreReplicas(), path) {
@@ -89,8 +89,8 @@ func removeIdentity(path string) (err error) {
 	return err
 }
 
-// Home returns the directory that serves as the first one. That is a directory with another replica of the store if the
-// first one is empty or cannot be read.
+// Home returns the directory that serves as the first data directory. If paths[0] is empty or cannot be read, this is a
+// directory with another replica of the store.
 func Home(paths []string) string {
 	// A cluster may have been founded while the first directory was unmounted.
 	first, _ := ReadManifest(paths[0])

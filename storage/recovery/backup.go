@@ -36,7 +36,7 @@ type Options struct {
 	References func(ctx context.Context, view kv.View, visit func(ref blobref.Ref, name string) error) error
 }
 
-// ErrOtherPassphrase means that an earlier backup, whose ID follows, was sealed by another passphrase.
+// ErrOtherPassphrase means that an earlier backup, whose ID follows in the message, was sealed with another passphrase.
 var ErrOtherPassphrase = errors.New("this is not the passphrase of the earlier backup")
 
 // maxMissing is the maximum number of objects without a body that a backup lists.

@@ -97,7 +97,7 @@ const (
 // holder is the content of the lock object.
 type holder struct {
 	Host    string `json:"host"`
-	Boot    string `json:"boot"` // boot ID of the machine
+	Boot    string `json:"boot"` // boot ID of the kernel
 	PID     int    `json:"pid"`
 	Started string `json:"started"` // start time of the process in the kernel's unit
 	Renewed int    `json:"renewed"`
@@ -126,7 +126,7 @@ func startOf(pid int) string {
 	return fields[start]
 }
 
-// gone reports whether the process was on this machine and has ended.
+// gone reports whether the process ran on this computer and has ended.
 func (h holder) gone() bool {
 	return h.Boot != "" && h.Boot == thisProcess().Boot && startOf(h.PID) != h.Started
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// LeaveCluster makes the stopped node of a directory a single server. If it is interrupted, it must be repeated: the
-// log is set aside first, so that the server cannot start as a node any more.
+// LeaveCluster turns the stopped node of a directory into a single server. If it is interrupted, it must be repeated:
+// it renames the log first, so the server can no longer start as a node.
 func LeaveCluster(ctx context.Context, dataDir string, log *slog.Logger) (err error) {
 	dir, err := datadir.OpenExisting(dataDir)
 	if err != nil {
@@ -65,8 +65,8 @@ func LeaveCluster(ctx context.Context, dataDir string, log *slog.Logger) (err er
 	return dir.SetMembership(nil)
 }
 
-// removeOthers leaves all nodes but one in the roster as removed. So they are refused if that one founds a cluster
-// again.
+// removeOthers marks all nodes in the roster except self as removed. So they are refused if this server founds a
+// cluster again.
 func removeOthers(ctx context.Context, state *local.Store, self string) error {
 	if r, err := cluster.ReadRoster(ctx, state); err != nil || len(r.Nodes) == 0 {
 		return err
@@ -88,7 +88,7 @@ func replayLog(ctx context.Context, dir *datadir.Dir, state *local.Store, log *s
 		return err
 	}
 	if _, err := os.Stat(aside); errors.Is(err, os.ErrNotExist) {
-		return nil // it was replayed before, or is lost
+		return nil // the log was replayed before, or is lost
 	}
 	entries, err := openStore(ctx, aside, log)
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/backup"
 )
 
-// DefaultRate is how many bytes a second are read at most when nothing else is asked for: twice as many took 6 to 10 %
-// of the requests on two cores.
+// DefaultRate is the default limit for the bytes that a backup reads per second. On two cores, twice this rate lowered
+// the throughput of requests by 6 to 10 %.
 const DefaultRate = 32 << 20
 
 // Pace returns a function that limits throughput to perSecond bytes. 0 means no limit.

@@ -39,7 +39,7 @@ func Repair(ctx context.Context, dir *datadir.Dir, o RepairOptions) (r RepairRep
 	if err := checkReplicas(ctx, dir); err != nil {
 		return r, err
 	}
-	if o.AcceptLoss { // before any record is lost
+	if o.AcceptLoss { // record this before any record is lost
 		if err := dir.SetKeepOrphans(true); err != nil {
 			return r, err
 		}

@@ -106,7 +106,7 @@ func restoreKeys(
 	return keys, nil
 }
 
-// restoreDevices makes a device in each directory, replaces the ring's devices with them, and writes the blobs.
+// restoreDevices creates a device in each directory, replaces the ring's devices with them, and writes the blobs.
 func restoreDevices(
 	ctx context.Context, repo *backup.Repository, m *backup.Manifest, region, dir string, o *RestoreOptions,
 ) (err error) {

@@ -26,8 +26,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// Snapshot is the state of the server at one moment. It consists of directories on the server's machine, and on the
-// other nodes of its cluster.
+// Snapshot is the state of the server at one moment. It consists of directories on this node and on the other nodes of
+// its cluster.
 type Snapshot struct {
 	Taken      time.Time        `json:"taken"`
 	Store      string           `json:"store"` // directory with the files of the store
@@ -41,7 +41,7 @@ type SnapshotDevice struct {
 	ID   uint16 `json:"id"`
 	Path string `json:"path"`
 
-	// For a device of another node, instead of Path.
+	// For a device of another node, these fields are set instead of Path.
 	Node    string `json:"member,omitempty"`
 	Address string `json:"address,omitempty"`
 	Number  uint64 `json:"number,omitempty"`
@@ -78,8 +78,8 @@ func (t *Snapshotter) Take(ctx context.Context) (s Snapshot, release func(), err
 }
 
 // take takes a snapshot of a store and of the devices in its ring. Every blob that a record in the store refers to is
-// in the snapshot. It exists until release is called. The store's part is made in directory, which must be on the same
-// file system as the store.
+// in the snapshot. The snapshot exists until release is called. The store's part is created in dataDir, which must be
+// on the same file system as the store.
 func take(
 	ctx context.Context, store *cluster.Store, pool *blobpool.Pool, dataDir string,
 ) (s Snapshot, release func(), err error) {
@@ -215,10 +215,10 @@ func openDevices(s *Snapshot, self string, o Options) (devices []blobpool.Device
 	return devices, closeAll, nil
 }
 
-// TakeStopped takes a snapshot of a stopped server. directory is its first data directory; the store knows the others.
-// It returns datadir.ErrInUse if the server is running.
+// TakeStopped takes a snapshot of a stopped server. dataDir is its first data directory; the store knows the others. It
+// returns datadir.ErrInUse if the server is running.
 func TakeStopped(ctx context.Context, dataDir string, log *slog.Logger) (s Snapshot, release func() error, err error) {
-	// before datadir.Open, which would make a directory if the name is mistyped
+	// before datadir.Open, which would create a directory if the name is mistyped
 	if _, err := datadir.ReadManifest(dataDir); err != nil {
 		return s, nil, err
 	}

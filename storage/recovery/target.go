@@ -96,8 +96,8 @@ func (a Access) client() (*minio.Client, error) {
 	return c, nil
 }
 
-// credentials returns credentials from the same sources as the AWS CLI: the environment, its files, and the metadata
-// service of the machine.
+// credentials returns credentials from the same sources as the AWS CLI: the environment, its files, and the instance
+// metadata service.
 func (a Access) credentials() *credentials.Credentials {
 	if id := a.Env("AWS_ACCESS_KEY_ID"); id != "" {
 		return credentials.NewStaticV4(id, a.Env("AWS_SECRET_ACCESS_KEY"), a.Env("AWS_SESSION_TOKEN"))

@@ -17,7 +17,7 @@ type AuditResult struct {
 	Bytes        int64
 	Corrupt      int64 // damaged replicas
 	Repaired     int64
-	Unrepairable int64 // damaged replicas without a good one on another device
+	Unrepairable int64 // damaged replicas without a good replica on another device
 	Unreadable   int64 // replicas whose state is unknown because their device has returned an error
 }
 
@@ -45,7 +45,7 @@ func (r *Repairer) auditPartition(ctx context.Context, p blobref.Partition, res 
 		if !ok {
 			continue
 		}
-		// Verify without the lock of the partition. heal takes the lock and verifies damaged replicas again.
+		// Verify without the lock of the partition. repairDamage takes the lock and verifies damaged replicas again.
 		err := dev.Each(ctx, p, p+1, func(in blob.Info) error { return r.auditBlob(ctx, id, in.Ref, res) })
 		release()
 		if ctx.Err() != nil {

@@ -34,7 +34,7 @@ type traffic struct {
 
 	mu   sync.Mutex
 	want map[blobref.Ref][]byte
-	refs []blobref.Ref // of want, and of some that are gone
+	refs []blobref.Ref // the keys of want, and some blobs that were deleted
 }
 
 func (tr *traffic) start(seed uint64) {
@@ -55,7 +55,8 @@ func (tr *traffic) write(rng *rand.Rand) {
 		data := body(rng.Uint64(), 20+rng.IntN(100_000))
 		ref, err := tr.mc.put(data)
 		if err != nil {
-			// Two changes at once can leave too few devices for a moment; what must not happen is a wrong acknowledgement.
+			// Two changes at once can leave too few devices for a moment. A write may fail then, but must not be
+			// acknowledged wrongly.
 			if !errors.Is(err, blobpool.ErrUnavailable) {
 				tr.mc.t.Errorf("write: %v", err)
 			}
@@ -71,7 +72,7 @@ func (tr *traffic) write(rng *rand.Rand) {
 	}
 }
 
-// pick takes a random blob; with remove it is no longer wanted.
+// pick returns a random blob. If remove is set, it also removes the blob from want.
 func (tr *traffic) pick(rng *rand.Rand, remove bool) (blobref.Ref, []byte) {
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
@@ -143,7 +144,7 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 	pick := active[rng.IntN(len(active))]
 	op := rng.IntN(5)
 	if mc.m.Ring().Replicas() == 1 {
-		op = rng.IntN(3) // there is no second copy to live on
+		op = rng.IntN(3) // there is no second replica, so no device may fail
 	}
 	if len(active) < 4 {
 		op = 0
@@ -174,7 +175,7 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 			testutil.Must(mc.t, err)
 		}
 	case 3:
-		// The device dies with all it has. Before that, every blob must have more than this copy.
+		// The device fails with all its data. Before that, every blob must have a replica on another device.
 		mc.passClean("before a failure")
 		mc.pull(pick)
 		mc.change(func(b *ring.Builder) error { return b.Fail(pick.ID) })
@@ -183,7 +184,7 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 		testutil.Must(mc.t, err)
 		return fmt.Sprint("fail and remove ", pick.ID)
 	default:
-		// A device that is gone for a while misses writes and deletions.
+		// A device that is down for a while misses writes and deletions.
 		fs := mc.disks[pick.Hint]
 		mc.pull(pick)
 		time.Sleep(50 * time.Millisecond)
@@ -192,11 +193,11 @@ func (mc *machine) step(rng *rand.Rand, n int) string {
 		mc.mu.Unlock()
 		testutil.Must(mc.t, mc.m.Reopen(mc.ctx, pick.ID))
 		mc.passClean("after a reopen")
-		return fmt.Sprint("away and back ", pick.ID)
+		return fmt.Sprint("down and up again ", pick.ID)
 	}
 }
 
-// pull takes a disk out of the machine.
+// pull simulates unplugging a disk.
 func (mc *machine) pull(d ring.Device) {
 	mc.t.Helper()
 	dev, err := mc.m.Pool().RemoveDevice(mc.ctx, d.ID)
@@ -207,7 +208,7 @@ func (mc *machine) pull(d ring.Device) {
 	mc.mu.Unlock()
 }
 
-func TestRandomChangesUnderTraffic(t *testing.T) {
+func TestRingChangesUnderTrafficLoseNoBlob(t *testing.T) {
 	for seed := range uint64(*chaosRuns) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 7))
@@ -228,7 +229,7 @@ func TestRandomChangesUnderTraffic(t *testing.T) {
 			testutil.Must(t, err)
 			mc.settle()
 			mc.checkPlaced(tr.want)
-			// What was deleted while a device was away may be back as an orphan, but nothing else is left.
+			// Blobs that were deleted while a device was down may return as orphans, but nothing else may be left.
 			mc.live.dead = make(map[blobref.ID]bool)
 			for _, ref := range tr.refs {
 				mc.live.dead[ref.ID] = tr.want[ref] == nil

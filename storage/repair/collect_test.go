@@ -21,9 +21,9 @@ func refsOf(want map[blobref.Ref][]byte) []blobref.Ref {
 	return refs
 }
 
-func TestCollector(t *testing.T) {
+func TestCollectorDeletesDueBlobs(t *testing.T) {
 	mc := newMachine(t, 2, 1)
-	mc.rcfg.CollectBatch = 2 // entries that wait must not hide those behind them
+	mc.rcfg.CollectBatch = 2 // postponed entries must not hide the entries after them
 	mc.stop()
 	mc.start()
 	on := make(map[blobref.DeviceID][]blobref.Ref)
@@ -62,7 +62,7 @@ func TestCollector(t *testing.T) {
 	mc.src.add(refs[10])
 	mc.src.err = errors.New("store is down")
 	if _, err := mc.rep.CollectOnce(mc.ctx, time.Now()); !errors.Is(err, mc.src.err) {
-		t.Errorf("%v", err)
+		t.Errorf("CollectOnce with a failing source: %v, want the error of the source", err)
 	}
 	if _, err := mc.get(refs[10]); err != nil {
 		t.Errorf("deleted in spite of an error: %v", err)
@@ -79,17 +79,17 @@ func TestCollectorWaitsForDevicesThatAreDown(t *testing.T) {
 	res, err := mc.rep.CollectOnce(mc.ctx, time.Now())
 	testutil.Must(t, err)
 	if res.Entries != 0 || mc.src.left() != 1 {
-		t.Errorf("%+v", res)
+		t.Errorf("CollectOnce with a device down = %+v, want the entry postponed", res)
 	}
 	testutil.Must(t, mc.m.Pool().AddDevice(dev))
 	_, err = mc.rep.CollectOnce(mc.ctx, time.Now())
 	testutil.Must(t, err)
 	if mc.src.left() != 0 || len(mc.replicas(refs[0])) != 0 {
-		t.Errorf("%d entries left, copies on %v", mc.src.left(), mc.replicas(refs[0]))
+		t.Errorf("%d entries left, replicas on %v", mc.src.left(), mc.replicas(refs[0]))
 	}
 }
 
-func TestOrphans(t *testing.T) {
+func TestOrphansAreRemovedAfterTheGracePeriod(t *testing.T) {
 	mc := newMachine(t, 3, 3)
 	refs := refsOf(mc.fill(10))
 	mc.settle()
@@ -111,7 +111,7 @@ func TestOrphans(t *testing.T) {
 	res, err = mc.rep.CollectOrphansOnce(mc.ctx, later)
 	testutil.Must(t, err)
 	if res.Removed != 2 || res.Checked != 10 {
-		t.Errorf("%+v", res)
+		t.Errorf("CollectOrphansOnce = %+v, want 10 checked and 2 removed", res)
 	}
 	for i, ref := range refs {
 		if n := len(mc.replicas(ref)); (n == 0) != (i < 2) {

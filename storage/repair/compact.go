@@ -17,7 +17,7 @@ const (
 	lowSpaceDead = 0.1
 )
 
-// CompactOnce compacts the devices of this machine, one after the other.
+// CompactOnce compacts the devices of this node, one after the other.
 func (r *Repairer) CompactOnce(ctx context.Context) error {
 	r.passes.compact.Lock()
 	defer r.passes.compact.Unlock()

@@ -12,7 +12,7 @@ import (
 type Config struct {
 	ReplicateInterval time.Duration // between full passes; changes of the ring and damage start one at once
 	ReplicateRate     int64
-	MoveRate          int // copies a second between machines, of blobs that lack no copy; 0 is no limit
+	MoveRate          int // replicas moved between nodes per second, for blobs that lack no replica; 0 is no limit
 	ReplicateParallel int // blobs copied concurrently, so that they share syncs
 
 	AuditInterval time.Duration

@@ -19,8 +19,8 @@ type Counters struct {
 	Corrupt          atomic.Int64 // damaged replicas found
 	Quarantined      atomic.Int64
 	Repaired         atomic.Int64 // damaged replicas that were replaced
-	Unrepairable     atomic.Int64 // damaged replicas without a good one on another device
-	Lost             atomic.Int64 // the same, found by the last full audit
+	Unrepairable     atomic.Int64 // damaged replicas without a good replica on another device
+	Lost             atomic.Int64 // unrepairable replicas that the last full audit found
 	CollectedEntries atomic.Int64
 	CollectedBlobs   atomic.Int64
 	CollectPostponed atomic.Int64 // entries whose blobs are pinned or on a device that is down

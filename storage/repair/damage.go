@@ -49,7 +49,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 			return false, err
 		}
 		changed = true
-		r.log.Warn("damaged blob set aside", "blob", d.Ref.ID, "device", d.Device, "err", bad)
+		r.log.Warn("damaged replica quarantined", "blob", d.Ref.ID, "device", d.Device, "err", bad)
 	}
 	copied, err := r.refill(ctx, d.Ref)
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// wounds are the ways in which the segment files of one device are hurt.
+// wounds are the ways in which the segment files of one device are damaged.
 var wounds = []struct {
 	name       string
 	takesFiles bool
@@ -62,7 +62,7 @@ func (mc *machine) wound(id blobref.DeviceID, hurt func(*machine, vfs.FS, string
 	mc.segments(id, func(path string, file vfs.File) { hurt(mc, mc.disks[d.Hint], path, file) })
 }
 
-func TestOneOfThreeDevicesIsDamaged(t *testing.T) {
+func TestDamagedDeviceIsRepairedFromTheOthers(t *testing.T) {
 	for i, w := range wounds {
 		for j, restart := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s restart=%v", w.name, restart), func(t *testing.T) {
@@ -92,13 +92,14 @@ func TestOneOfThreeDevicesIsDamaged(t *testing.T) {
 					t.Errorf("repaired %d: audit says %+v", c.Repaired.Load(), res)
 				}
 				if w.takesFiles && !restart {
-					// The device still appends to the file that is no longer in its folder. It notices when it is opened again.
+					// The device still appends to the file that is no longer in its directory. It notices the loss when
+					// it is opened again.
 					mc.stop()
 					mc.start()
 					_, err := mc.rep.AuditOnce(mc.ctx)
 					testutil.Must(t, err)
 				} else if res.Unreadable != 0 {
-					t.Errorf("%+v", res)
+					t.Errorf("AuditOnce = %+v, want no unreadable replicas", res)
 				}
 				mc.settle()
 				mc.checkPlaced(want)
@@ -131,7 +132,7 @@ func TestDamageMetByReadsIsRepairedAtOnce(t *testing.T) {
 	mc.rep.Stop()
 	_, err := mc.rep.AuditOnce(mc.ctx)
 	testutil.Must(t, err)
-	mc.settle() // Stop may have come between setting aside and refilling: a pass finds what is missing
+	mc.settle() // Stop may have come between the quarantine and the new replica; a pass finds what is missing
 	mc.checkPlaced(want)
 }
 
@@ -146,7 +147,7 @@ func TestSingleDeviceReportsDamageAndKeepsTheReplica(t *testing.T) {
 		case err == nil && !bytes.Equal(got, data):
 			t.Fatal("damaged data was served")
 		case err != nil && !errors.Is(err, blobpool.ErrCorrupt):
-			t.Fatalf("%v", err)
+			t.Fatalf("read from a damaged device: %v, want nil or ErrCorrupt", err)
 		case err != nil:
 			bad++
 		}
@@ -165,7 +166,7 @@ func TestSingleDeviceReportsDamageAndKeepsTheReplica(t *testing.T) {
 	}
 }
 
-// Both copies of a blob are bad: neither is set aside.
+// If both replicas of a blob are damaged, neither is quarantined.
 func TestTheLastReplicasAreKept(t *testing.T) {
 	mc := newMachine(t, 2, 2)
 	want := mc.fill(5)
@@ -175,11 +176,11 @@ func TestTheLastReplicasAreKept(t *testing.T) {
 	res, err := mc.rep.AuditOnce(mc.ctx)
 	testutil.Must(t, err)
 	if res.Unrepairable != int64(2*len(want)) || mc.rep.Counters().Quarantined.Load() != 0 {
-		t.Errorf("%+v", res)
+		t.Errorf("AuditOnce = %+v, want all replicas unrepairable and none quarantined", res)
 	}
 	for ref := range want {
 		if _, err := mc.get(ref); !errors.Is(err, blobpool.ErrCorrupt) {
-			t.Errorf("%v", err)
+			t.Errorf("read without a good replica: %v, want ErrCorrupt", err)
 		}
 	}
 }

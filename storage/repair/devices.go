@@ -14,7 +14,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// AddDevice adds a device of this machine to the ring. It first adds the device with weight 0, opens it, and then sets its
+// AddDevice adds a device of this node to the ring. It first adds the device with weight 0, opens it, and then sets its
 // weight. After a crash in between, the device has weight 0, and can be removed or given its weight.
 func (m *Manager) AddDevice(ctx context.Context, d ring.Device) (blobref.DeviceID, *ring.Plan, error) {
 	m.changing.Lock()
@@ -30,7 +30,7 @@ func (m *Manager) AddDevice(ctx context.Context, d ring.Device) (blobref.DeviceI
 	}
 	dev, err := m.cfg.OpenDevice(ctx, d)
 	if err == nil && dev == nil {
-		err = errors.New("it is not of this machine")
+		err = errors.New("the device belongs to another node")
 	}
 	if err == nil {
 		err = m.pool.AddDevice(dev)
@@ -43,9 +43,10 @@ func (m *Manager) AddDevice(ctx context.Context, d ring.Device) (blobref.DeviceI
 	return d.ID, plan, err
 }
 
-// RemoveDevice removes a device from the ring, detaches it and closes it. Its folder is kept. The device must be draining or
-// have weight 0, and must be empty; otherwise the error is ErrNotEmpty. These conditions do not apply if force is set or the
-// device has failed according to the ring. If ctx is done after the ring was changed, the device is removed nevertheless.
+// RemoveDevice removes a device from the ring, detaches it and closes it. Its directory is kept. The device must be
+// draining or have weight 0, and must be empty; otherwise the error is ErrNotEmpty. These conditions do not apply if
+// force is set or the device has failed according to the ring. If ctx is done after the ring was changed, the device is
+// removed nevertheless.
 func (m *Manager) RemoveDevice(ctx context.Context, id blobref.DeviceID, force bool) (*ring.Plan, error) {
 	m.changing.Lock()
 	defer m.changing.Unlock()
@@ -108,7 +109,7 @@ func (m *Manager) Removable(ctx context.Context, d ring.Device) error {
 	return dev.Each(ctx, 0, 0, func(blob.Info) error { return ErrNotEmpty }) // the figures of a remote device may be old
 }
 
-// connect attaches the devices of other machines that are new in a ring.
+// connect attaches the devices of other nodes that are new in a ring.
 func (m *Manager) connect(rg *ring.Ring) {
 	attached := m.pool.Attached()
 	for _, d := range rg.All() {
@@ -120,7 +121,7 @@ func (m *Manager) connect(rg *ring.Ring) {
 	}
 }
 
-// disconnect detaches the devices of other machines that have left the ring. The caller must hold m.mu.
+// disconnect detaches the devices of other nodes that have left the ring. The caller must hold m.mu.
 func (m *Manager) disconnect(old, rg *ring.Ring) {
 	for _, d := range old.All() {
 		if _, ok := rg.Device(d.ID); !ok && !m.mu.closed && m.isRemote(d.ID) {
@@ -146,18 +147,18 @@ func (m *Manager) Reopen(ctx context.Context, id blobref.DeviceID) error {
 		return fmt.Errorf("repair: reopen: %w: %d", ring.ErrNoDevice, id)
 	}
 	if m.isRemote(id) {
-		return nil // only its own machine can open it
+		return nil // only its own node can open it
 	}
 	old, err := m.pool.RemoveDevice(ctx, id)
 	if err == nil {
 		err = old.Close()
 	}
 	if err != nil && !errors.Is(err, blobpool.ErrNotFound) {
-		m.log.Warn("device did not close well before it was opened again", "device", id, "err", err)
+		m.log.Warn("closing the device before reopening it failed", "device", id, "err", err)
 	}
 	dev, err := m.cfg.OpenDevice(ctx, d)
 	if err == nil && dev == nil {
-		err = errors.New("it is not of this machine")
+		err = errors.New("the device belongs to another node")
 	}
 	if err == nil {
 		err = m.pool.AddDevice(dev)

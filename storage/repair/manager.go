@@ -37,18 +37,18 @@ type ManagerConfig struct {
 	Ring    ring.Config
 	Devices []ring.Device
 
-	// OpenDevice opens or creates the device at d.Hint, whose ID is d.ID. It returns a nil device if d belongs to another
-	// machine. After an error the device is down, but the others are not affected.
+	// OpenDevice opens or creates the device at d.Hint, whose ID is d.ID. It returns a nil device if d belongs to
+	// another node. After an error the device is down, but the others are not affected.
 	OpenDevice func(ctx context.Context, d ring.Device) (blobpool.Device, error)
 
-	// Remote returns the device of another machine, and nil for one of this machine. It may be nil.
+	// Remote returns the device of another node, and nil for a device of this node. The field may be nil.
 	Remote func(d ring.Device) blobpool.Remote
 
 	Seed   func() uint64 // seed for the ring; nil uses crypto/rand
 	Logger *slog.Logger  // nil discards all messages
 }
 
-// Manager manages the ring of the store, the pool that uses it, and the devices of this machine. All methods are safe for
+// Manager manages the ring of the store, the pool that uses it, and the devices of this node. All methods are safe for
 // concurrent use.
 type Manager struct {
 	cfg    ManagerConfig
@@ -58,7 +58,7 @@ type Manager struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 
-	changing sync.Mutex // serializes changes of the devices of this machine
+	changing sync.Mutex // serializes changes of the devices of this node
 
 	mu struct {
 		sync.Mutex
@@ -69,7 +69,7 @@ type Manager struct {
 	}
 }
 
-// OpenManager loads the ring, or creates the first one, opens the devices of this machine, and begins to watch for changes
+// OpenManager loads the ring, or creates the first one, opens the devices of this node, and begins to watch for changes
 // of the ring. The caller must call Close.
 func OpenManager(ctx context.Context, cfg ManagerConfig) (*Manager, error) {
 	if cfg.Store == nil || cfg.OpenDevice == nil {
@@ -303,8 +303,7 @@ func (m *Manager) adopt(rg *ring.Ring) {
 	}
 }
 
-// markStates marks the devices in the pool that have failed according to the new ring, and those that have not failed any
-// more.
+// markStates marks devices in the pool as failed or healthy if the new ring has changed their state.
 func (m *Manager) markStates(old, rg *ring.Ring) {
 	for _, d := range rg.All() {
 		was := ring.Active

@@ -56,7 +56,7 @@ func TestAddDevice(t *testing.T) {
 			t.Errorf("%d devices: width %d", i+2, w)
 		}
 	}
-	// A disk that cannot be opened leaves no trace.
+	// A disk that cannot be opened does not stay in the ring.
 	if _, _, err := mc.m.AddDevice(mc.ctx, ring.Device{Hint: "nowhere", Weight: 1}); err == nil {
 		t.Error("added a disk that is not there")
 	}
@@ -69,11 +69,11 @@ func TestFailedDeviceIsRebuilt(t *testing.T) {
 	mc := newMachine(t, 4, 3)
 	want := mc.fill(30)
 	mc.settle()
-	dev, err := mc.m.Pool().RemoveDevice(mc.ctx, 3) // pulled out
+	dev, err := mc.m.Pool().RemoveDevice(mc.ctx, 3) // unplugged
 	testutil.Must(t, err)
 	testutil.Must(t, dev.Close())
 	data := body(99, 5000)
-	want[mc.mustPut(data)] = data // the others go on
+	want[mc.mustPut(data)] = data // writes continue on the other devices
 	mc.change(func(b *ring.Builder) error { return b.Fail(3) })
 	mc.settle()
 	mc.checkPlaced(want)
@@ -109,7 +109,7 @@ func TestBrokenDeviceIsMarkedFailed(t *testing.T) {
 	mc.checkPlaced(want)
 }
 
-func TestRestartWithADiskMissing(t *testing.T) {
+func TestManagerStartsWithADiskMissing(t *testing.T) {
 	mc := newMachine(t, 3, 3)
 	want := mc.fill(20)
 	mc.settle()
@@ -130,8 +130,8 @@ func TestRestartWithADiskMissing(t *testing.T) {
 	mc.checkPlaced(want)
 }
 
-// The disk that a drained device is to move to cannot write: nothing is given up.
-func TestDrainToAFaultyDisk(t *testing.T) {
+// If the disk that should receive the replicas of a drained device cannot write, no replica is deleted.
+func TestDrainToAFaultyDiskLosesNothing(t *testing.T) {
 	mc := newMachine(t, 2, 1)
 	want := mc.fill(30)
 	mc.setFaulty("disk1", true)
@@ -152,7 +152,7 @@ func TestDrainToAFaultyDisk(t *testing.T) {
 	}
 	for ref, data := range want {
 		if got, err := mc.get(ref); err != nil || !bytes.Equal(got, data) {
-			t.Fatalf("%v", err)
+			t.Fatalf("read of a stored blob: error %v, want no error and the written data", err)
 		}
 	}
 	mc.setFaulty("disk1", false)
@@ -174,8 +174,8 @@ func TestReplicasCanBeRaisedAndLowered(t *testing.T) {
 	}
 }
 
-// The control shard belongs to others too: the commit of the ring may lie far back.
-func TestRestartAfterOtherCommits(t *testing.T) {
+// Other packages write to the control shard too, so the commit of the ring may be long ago.
+func TestRingIsFoundAfterUnrelatedCommits(t *testing.T) {
 	mc := newMachine(t, 2, 2)
 	want := mc.fill(5)
 	mc.stop()
@@ -191,7 +191,7 @@ func TestRestartAfterOtherCommits(t *testing.T) {
 }
 
 // A device that is being read from is removed at once and closed later.
-func TestRemoveWhileReading(t *testing.T) {
+func TestRemovedDeviceIsClosedAfterItsLastReader(t *testing.T) {
 	mc := newMachine(t, 3, 2)
 	data := body(1, 50_000)
 	ref := mc.mustPut(data)
@@ -204,7 +204,7 @@ func TestRemoveWhileReading(t *testing.T) {
 	ctx, cancel := context.WithTimeout(mc.ctx, 20*time.Millisecond)
 	defer cancel()
 	if _, err := mc.m.RemoveDevice(ctx, id, false); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("%v", err)
+		t.Errorf("RemoveDevice with an open reader: %v, want DeadlineExceeded", err)
 	}
 	got := make([]byte, len(data))
 	if _, err := r.ReadAt(got, 0); err != nil || !bytes.Equal(got, data) {
@@ -214,8 +214,8 @@ func TestRemoveWhileReading(t *testing.T) {
 	mc.checkPlaced(map[blobref.Ref][]byte{ref: data})
 }
 
-// Two managers on one store, as two admin commands at once: no change is lost, both follow.
-func TestConcurrentChanges(t *testing.T) {
+// Two managers use one store, like two concurrent admin commands. No change is lost, and both adopt the last ring.
+func TestConcurrentRingChangesAreAllKept(t *testing.T) {
 	mc := newMachine(t, 3, 2)
 	cfg := mc.cfg
 	cfg.OpenDevice = func(context.Context, ring.Device) (blobpool.Device, error) { return nil, nil }
@@ -266,28 +266,28 @@ func TestPlanChangesNothing(t *testing.T) {
 	}
 }
 
-func TestCancelledPass(t *testing.T) {
+func TestCancelledAndClosedCallsFail(t *testing.T) {
 	mc := newMachine(t, 3, 3)
 	mc.fill(3)
 	ctx, cancel := context.WithCancel(mc.ctx)
 	cancel()
 	if _, err := mc.rep.ReplicateOnce(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
+		t.Errorf("ReplicateOnce with a canceled context: %v, want Canceled", err)
 	}
 	if _, err := mc.rep.AuditOnce(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("%v", err)
+		t.Errorf("AuditOnce with a canceled context: %v, want Canceled", err)
 	}
 	mc.settle()
 	testutil.Must(t, mc.m.Close())
 	if _, err := mc.m.Change(mc.ctx, func(b *ring.Builder) error { return nil }); !errors.Is(err, repair.ErrClosed) {
-		t.Errorf("%v", err)
+		t.Errorf("Change after Close: %v, want ErrClosed", err)
 	}
 	if _, err := repair.Empty(mc.m.Pool(), 9); !errors.Is(err, blobpool.ErrUnavailable) {
-		t.Errorf("%v", err)
+		t.Errorf("Empty for an unknown device: %v, want ErrUnavailable", err)
 	}
 }
 
-// Zones count more than machines, so a machine with disks in three zones gets all primaries of some partitions.
+// Zones count more than nodes, so a node with disks in three zones gets all primaries of some partitions.
 func TestReplicatorKeepsTheReplicaOnASecondNode(t *testing.T) {
 	mc := newMachine(t, 1, 3)
 	var far blobref.DeviceID

@@ -23,9 +23,9 @@ type Repairer struct {
 	source   Source
 	liveness Liveness
 	counters Counters
-	store    kv.Store // says which machine runs the replicator and the collector; nil until Manager.Attach
+	store    kv.Store // says which node runs the replicator and the collector; nil until Manager.Attach
 
-	wakes, served atomic.Int64 // calls of Wake, and those before the last whole pass
+	wakes, served atomic.Int64 // number of calls of Wake, and of calls before the last complete pass
 
 	replicateLimit, moveLimit, auditLimit, orphanLimit, compactLimit *limiter
 

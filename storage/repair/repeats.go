@@ -29,7 +29,7 @@ type repeatKey struct {
 
 type repeat struct {
 	at    time.Time
-	since int // messages omitted since
+	since int // messages omitted since the last one was logged
 }
 
 // about logs msg for a device, unless this was done recently.

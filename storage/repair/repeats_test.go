@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-func TestRepeats(t *testing.T) {
+func TestRepeatedLogMessagesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
 		r := repeats{log: slog.New(slog.NewTextHandler(&out, nil))}

@@ -66,8 +66,8 @@ func (r *Repairer) ReplicateOnce(ctx context.Context) (PassResult, error) {
 	return res, nil
 }
 
-// unconverged returns a bit for each of 64 partitions that is clear if there is nothing to do in it: it is empty, or its blobs
-// are on its primaries and nowhere else. That takes one call per device instead of 64.
+// unconverged returns a bit for each of 64 partitions. The bit is clear if the partition needs no work: it is empty, or
+// its blobs are on its primaries and nowhere else. This takes one call per device instead of 64.
 func (r *Repairer) unconverged(ctx context.Context, first blobref.Partition) (bits uint64) {
 	if !r.pool.Shared() {
 		return ^bits
@@ -108,8 +108,8 @@ type holders struct {
 	ids []blobref.DeviceID
 }
 
-// scan returns the blobs of a partition on all attached devices, sorted by ID. blind are the devices that could not be read,
-// so it is unknown what they have.
+// scan returns the blobs of a partition on all attached devices, sorted by ID. unreadable lists the devices that could
+// not be read, so it is unknown what they have.
 func (r *Repairer) scan(ctx context.Context, p blobref.Partition) (found []holders, unreadable []blobref.DeviceID, err error) {
 	byID := make(map[blobref.ID]int)
 	for _, id := range r.pool.Attached() {
@@ -146,7 +146,7 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 		return err
 	}
 	defer r.lock(p)()
-	rg := r.pool.Ring() // the current one: since the pass has begun, other devices may have become primaries
+	rg := r.pool.Ring() // the current ring: since the pass has begun, other devices may have become primaries
 	if r.nothingToDo(rg) {
 		return nil
 	}
@@ -160,7 +160,7 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 		}
 	}
 	primaries := rg.Devices(p)
-	var mu sync.Mutex // guards spare and res
+	var mu sync.Mutex // guards the results of the concurrent copies
 	surplus := make(map[blobref.DeviceID][]blobref.Ref)
 	var g errgroup.Group
 	g.SetLimit(r.cfg.ReplicateParallel)
@@ -185,14 +185,14 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 		return err
 	}
 	for id, refs := range surplus {
-		// Another coordinator with another ring might rely on the replicas that this one takes for spare.
+		// Another coordinator with another ring might rely on the replicas that this node considers unnecessary.
 		if r.pool.Shared() && (!kv.Coordinates(ctx, r.store) || r.pool.Ring() != rg) {
 			res.Left += int64(len(refs))
 			continue
 		}
 		if err := r.remove(ctx, id, refs); err != nil {
 			r.counters.ReplicateFailed.Add(1)
-			r.log.Warn("misplaced copies could not be removed", "device", id, "partition", p, "err", err)
+			r.log.Warn("misplaced replicas could not be removed", "device", id, "partition", p, "err", err)
 			res.Left += int64(len(refs))
 			continue
 		}
@@ -201,8 +201,8 @@ func (r *Repairer) replicatePartition(ctx context.Context, p blobref.Partition, 
 	return nil
 }
 
-// isNeededHandoff reports whether a device must keep its replicas of a partition because all primaries are on one other machine.
-// Writes put a replica there, so that they survive the loss of that machine.
+// isNeededHandoff reports whether a device must keep its replicas of a partition because all primaries are on one other
+// node. Writes put a replica on the device, so that the blobs survive the loss of that node.
 func isNeededHandoff(rg *ring.Ring, p blobref.Partition, id blobref.DeviceID) bool {
 	d, _ := rg.Device(id)
 	first, _ := rg.Device(rg.Devices(p)[0])
@@ -215,8 +215,8 @@ func (r *Repairer) nothingToDo(rg *ring.Ring) bool {
 	return len(at) == 1 && len(rg.All()) == 1 && rg.All()[0].ID == at[0]
 }
 
-// fill copies a blob to the primaries that do not have it. missing is the number of those that still do not have it
-// afterwards, or of which this is unknown.
+// fill copies a blob to the primaries that do not have it. missing is the number of primaries that still lack it
+// afterwards, or for which this is unknown.
 func (r *Repairer) fill(ctx context.Context, h holders, primaries, unreadable []blobref.DeviceID) (copied, missing int) {
 	for _, id := range primaries {
 		if slices.Contains(h.ids, id) {
@@ -226,7 +226,7 @@ func (r *Repairer) fill(ctx context.Context, h holders, primaries, unreadable []
 			missing++
 			continue
 		}
-		// A blob that only moves is safe meanwhile, so it gives way to requests.
+		// A blob that only moves has all its replicas meanwhile, so the move is throttled in favor of requests.
 		if r.pool.Shared() && len(h.ids) >= len(primaries) && r.moveLimit.wait(ctx, 1) != nil {
 			missing++
 			continue
@@ -322,8 +322,8 @@ func (r *Repairer) push(ctx context.Context, ref blobref.Ref, from []blobref.Dev
 	return errors.Join(errs...)
 }
 
-// leastCopyCost is what a copy between machines counts for Config.ReplicateRate at least. Its calls and syncs take the time of
-// so many bytes, so small blobs would otherwise take all of the processors from requests.
+// leastCopyCost is the minimum number of bytes that a copy between nodes counts against Config.ReplicateRate. The calls
+// and syncs of a copy take as long as that many bytes, so small blobs would otherwise take all CPU time from requests.
 const leastCopyCost = 64 << 10
 
 // copyBlob copies a blob and its back reference. It verifies all data, so damaged data is never copied.
@@ -356,7 +356,7 @@ func (r *Repairer) copyBlob(ctx context.Context, ref blobref.Ref, src, dst blobp
 		return err
 	}
 	if r.pool.Shared() {
-		return nil // another machine may remove the source because this copy exists
+		return nil // another node may remove the source because this replica exists
 	}
 	// If the blob was deleted in the meantime, delete the copy, too. If it is deleted even later, the copy is an orphan.
 	if _, err := src.Stat(ctx, ref); errors.Is(err, blob.ErrNotFound) {

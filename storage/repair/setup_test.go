@@ -29,7 +29,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// machine is a store and disks in memory, and a manager and a repairer over them.
+// machine is a store and disks in memory, with a manager and a repairer that use them.
 type machine struct {
 	t     testing.TB
 	ctx   context.Context
@@ -38,9 +38,9 @@ type machine struct {
 	rcfg  repair.Config
 
 	mu     sync.Mutex
-	disks  map[string]vfs.FS // by path; nil is a disk that is pulled out
+	disks  map[string]vfs.FS // by path; nil is an unplugged disk
 	faulty map[string]bool   // disks that cannot write segment files
-	root   string            // where disks are folders of the real file system; "" keeps them in memory
+	root   string            // parent of the disks' directories on the real file system; "" keeps them in memory
 
 	m    *repair.Manager
 	rep  *repair.Repairer
@@ -90,7 +90,7 @@ func (mc *machine) newDisk(path string) ring.Device {
 	return ring.Device{Name: path, Hint: path, Node: "n", Zone: "z", Weight: 1}
 }
 
-// dir is the folder of a disk's device on its file system.
+// dir returns the directory of a disk's device on its file system.
 func (mc *machine) dir(path string) string { return filepath.Join(mc.root, path) }
 
 func (mc *machine) openDevice(ctx context.Context, d ring.Device) (blobpool.Device, error) {
@@ -174,7 +174,7 @@ func (mc *machine) get(ref blobref.Ref) ([]byte, error) {
 	return b.Bytes(), err
 }
 
-// replicas verifies every copy and lists the devices of the good ones.
+// replicas verifies every replica of a blob and returns the devices with a good replica.
 func (mc *machine) replicas(ref blobref.Ref) (ids []blobref.DeviceID) {
 	for _, id := range mc.m.Pool().Attached() {
 		dev, release, ok := mc.m.Pool().Acquire(id)
@@ -199,7 +199,7 @@ func sorted(ids []blobref.DeviceID) []blobref.DeviceID {
 	return ids
 }
 
-// checkPlaced checks that every blob reads right and lies on its primaries and nowhere else.
+// checkPlaced checks that every blob has the right content, and is on its primaries and nowhere else.
 func (mc *machine) checkPlaced(want map[blobref.Ref][]byte) {
 	mc.t.Helper()
 	rg := mc.m.Ring()
@@ -247,7 +247,7 @@ func (mc *machine) fill(n int) map[blobref.Ref][]byte {
 	return want
 }
 
-// quiet waits for the copies that are still under way after their blobs were acknowledged.
+// quiet waits for the replicas that are still being written after their blobs were acknowledged.
 func (mc *machine) quiet() {
 	mc.t.Helper()
 	for range 2000 {
@@ -280,7 +280,7 @@ func (mc *machine) segments(id blobref.DeviceID, f func(path string, file vfs.Fi
 	}
 }
 
-// source is a domain that has deletions.
+// source is a fake repair.Source with a list of deletions.
 type source struct {
 	mu      sync.Mutex
 	entries []repair.Entry
@@ -314,7 +314,7 @@ func (s *source) Done(ctx context.Context, done []repair.Entry) error {
 	return nil
 }
 
-// liveness is a domain that knows its blobs.
+// liveness is a fake repair.Liveness.
 type liveness struct {
 	mu   sync.Mutex
 	dead map[blobref.ID]bool

@@ -2,8 +2,8 @@ package ring
 
 import "slices"
 
-// disperse moves one replica of each partition whose replicas stand too close, where that helps, and
-// chooses the move that also helps balance most.
+// disperse moves one replica of each partition whose replicas are in too few zones or nodes, if a move improves that.
+// It chooses the move that also improves the balance most.
 func (l *layout) disperse() {
 	for _, p := range l.rng.Perm(l.parts) {
 		if l.frozen[p] {
@@ -45,8 +45,8 @@ func (l *layout) disperseOne(p int, row []int32) {
 	l.frozen[p] = true
 }
 
-// balance moves replicas from devices over their target to devices below theirs: directly where a partition
-// allows it, else over a chain of devices.
+// balance moves replicas from devices above their target to devices below their target: directly where a partition
+// allows it, and otherwise over a chain of devices.
 func (l *layout) balance() {
 	held := make([][]int32, len(l.devices)) // partitions of a device; entries may be stale
 	for p := range l.parts {
@@ -59,7 +59,7 @@ func (l *layout) balance() {
 	l.evacuate(held)
 }
 
-// direct gives away what devices have too much, in one move each.
+// direct moves the excess replicas of devices to devices below their target, in one move each.
 func (l *layout) direct(held [][]int32) {
 	var givers []int32
 	for d := range l.devices {
@@ -108,14 +108,14 @@ func (l *layout) move(held [][]int32, p int, a, b int32) {
 	l.frozen[p] = !l.isFresh
 }
 
-// step is how breadth-first search reached a device: partition p gives up from and takes the device.
+// step records how the breadth-first search reached a device: in partition p, the device replaces the device from.
 type step struct {
 	from int32
 	p    int32
 }
 
-// chains mends what direct moves cannot. In a ring that is in use a chain costs a move per link, so there it
-// starts or ends at a device that is off its target by more than tolerance.
+// chains corrects the imbalance that direct moves cannot correct. In a ring that is in use, each link of a chain costs
+// a move, so a chain must then start or end at a device that is off its target by more than its tolerance.
 func (l *layout) chains(held [][]int32) {
 	l.chainsBetween(held, l.tolerance, func(int32) int { return 0 })
 	if !l.isFresh {
@@ -123,7 +123,7 @@ func (l *layout) chains(held [][]int32) {
 	}
 }
 
-// tolerance is how many replicas a device may be off its target before it is worth a chain.
+// tolerance returns by how many replicas a device may miss its target before a chain of moves is worthwhile.
 func (l *layout) tolerance(d int32) int {
 	if l.isFresh || !l.devices[d].takes() {
 		return 0
@@ -131,8 +131,8 @@ func (l *layout) tolerance(d int32) int {
 	return max(1, l.leaf[d].target/500)
 }
 
-// chainsBetween runs chains from devices that are over their target by more than give to such as are
-// below it by more than take.
+// chainsBetween moves replicas along chains, from devices that are above their target by more than give to devices that
+// are below their target by more than take.
 func (l *layout) chainsBetween(held [][]int32, give, take func(int32) int) {
 	short := false
 	for d := range l.devices {
@@ -150,14 +150,14 @@ func (l *layout) chainsBetween(held [][]int32, give, take func(int32) int) {
 	}
 }
 
-// augment searches the shortest chain from a to a device below its target by more than take and makes its moves; without one it
-// closes all it has seen.
+// augment searches for the shortest chain from a to a device that is below its target by more than take, and performs
+// the moves of the chain. If there is no such chain, it marks all visited devices as closed.
 func (l *layout) augment(held [][]int32, a int32, closed []bool, take func(int32) int) {
 	came := make([]step, len(l.devices))
 	seen := make([]bool, len(l.devices))
 	seen[a] = true
 	queue := []int32{a}
-	var open []int32 // devices not seen yet
+	var open []int32 // devices not visited yet
 	for d := range l.devices {
 		if b := int32(d); b != a && l.devices[b].takes() && !closed[b] {
 			open = append(open, b)
@@ -216,8 +216,8 @@ func used(came []step, a, x, p int32) bool {
 	return false
 }
 
-// evacuate empties devices that take no data of what no chain could bring away without hurting dispersion: to be
-// drained is worth more than to lie apart.
+// evacuate moves the remaining replicas off devices that accept no data. No chain could move these replicas without
+// worsening the dispersion, but draining a device is more important than dispersion.
 func (l *layout) evacuate(held [][]int32) {
 	for d := range l.devices {
 		a := int32(d)

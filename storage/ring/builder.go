@@ -11,31 +11,31 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// The reasons a change is refused.
+// The errors of a refused change.
 var (
-	// ErrNoDevice: the device is not in the ring.
+	// ErrNoDevice means that the device is not in the ring.
 	ErrNoDevice = errors.New("ring: no such device")
-	// ErrNoPlace: the change would leave no device that takes data.
+	// ErrNoPlace means that the change would leave no device that accepts data.
 	ErrNoPlace = errors.New("ring: no device would be left to take data")
-	// ErrInvalid: a value is out of its limits.
+	// ErrInvalid means that a value is out of range.
 	ErrInvalid = errors.New("ring: invalid")
 )
 
-// Config fixes a new ring.
+// Config configures a new ring.
 type Config struct {
-	Power    int           // 2^Power partitions, for ever
-	Replicas int           // copies of a partition
+	Power    int           // the ring has 2^Power partitions; cannot be changed later
+	Replicas int           // replicas of a partition
 	Overload float64       // see Ring.Overload; 0.1 is ten percent
 	Window   time.Duration // see Ring.Window
-	Salt     uint64        // start of the hash, so that users cannot choose names that meet in one partition
+	Salt     uint64        // seed of the hash, so that users cannot choose names that fall into one partition
 }
 
-// DefaultConfig is for a single machine with one device.
+// DefaultConfig returns the configuration for a single node with one device.
 func DefaultConfig() Config {
 	return Config{Power: DefaultPower, Replicas: 1, Overload: 0.1, Window: time.Hour}
 }
 
-// Validate checks the limits.
+// Validate returns an error if a value is out of range.
 func (c Config) Validate() error {
 	switch {
 	case c.Power < 0 || c.Power > MaxPower:
@@ -62,16 +62,16 @@ type Builder struct {
 	settled bool
 }
 
-// New starts a ring that has no devices yet.
+// New returns a builder for a ring that has no devices yet.
 func New(c Config) (*Builder, error) {
 	if err := c.Validate(); err != nil {
 		return nil, err
 	}
-	c.Window = c.Window.Truncate(time.Second) // what the encoding keeps
+	c.Window = c.Window.Truncate(time.Second) // the encoding stores whole seconds
 	return &Builder{power: uint8(c.Power), salt: c.Salt, cfg: c, nextID: 1}, nil
 }
 
-// Edit starts a change of r, which itself stays as it is.
+// Edit returns a builder for the next version of r. It does not modify r.
 func (r *Ring) Edit() *Builder {
 	return &Builder{
 		prev: r, power: r.power, salt: r.salt, version: r.version, nextID: r.nextID, devices: slices.Clone(r.devices),
@@ -82,7 +82,7 @@ func (r *Ring) Edit() *Builder {
 // Devices returns the devices as changed so far.
 func (b *Builder) Devices() []Device { return slices.Clone(b.devices) }
 
-// Add puts a new device into the ring and returns the ID it got; d.ID is ignored.
+// Add adds a device to the ring and returns its new ID; d.ID is ignored.
 func (b *Builder) Add(d Device) (blobref.DeviceID, error) {
 	if b.nextID > math.MaxUint16 {
 		return 0, fmt.Errorf("%w: all device ids are used up", ErrInvalid)
@@ -117,7 +117,7 @@ func checkDevice(d *Device) error {
 	return nil
 }
 
-// Remove takes a device out of the ring; what it held is placed anew at once.
+// Remove removes a device from the ring. Its replicas are assigned to other devices at once.
 func (b *Builder) Remove(id blobref.DeviceID) error {
 	i, err := b.find(id)
 	if err != nil {
@@ -137,27 +137,27 @@ func (b *Builder) SetHint(id blobref.DeviceID, hint string) error {
 	return b.change(id, func(d *Device) { d.Hint = hint })
 }
 
-// Drain asks the device to give away all it has, one replica of a partition at a time.
+// Drain moves all replicas off a device, one replica of a partition at a time.
 func (b *Builder) Drain(id blobref.DeviceID) error {
 	return b.change(id, func(d *Device) { d.State = Draining })
 }
 
-// Fail declares the device gone; what it held is placed anew at once.
+// Fail marks a device as failed. Its replicas are assigned to other devices at once.
 func (b *Builder) Fail(id blobref.DeviceID) error {
 	return b.change(id, func(d *Device) { d.State = Failed })
 }
 
-// Activate brings a draining or failed device back.
+// Activate makes a draining or failed device active again.
 func (b *Builder) Activate(id blobref.DeviceID) error {
 	return b.change(id, func(d *Device) { d.State = Active })
 }
 
-// SetReplicas changes R for all partitions.
+// SetReplicas changes the number of replicas of all partitions.
 func (b *Builder) SetReplicas(n int) error {
 	return b.configure(func(c *Config) { c.Replicas = n })
 }
 
-// SetOverload changes the knob between balance and dispersion.
+// SetOverload changes the trade-off between balance and dispersion; see [Ring.Overload].
 func (b *Builder) SetOverload(f float64) error {
 	return b.configure(func(c *Config) { c.Overload = f })
 }
@@ -167,8 +167,8 @@ func (b *Builder) SetWindow(d time.Duration) error {
 	return b.configure(func(c *Config) { c.Window = d.Truncate(time.Second) })
 }
 
-// Settle forgets the times of all moves: the replicator has seen that every partition is where it belongs, so
-// there is nothing left to wait for.
+// Settle clears the times of all moves, so that every partition may move again. Call it when the replicator has found
+// all partitions on their assigned devices.
 func (b *Builder) Settle() { b.settled = true }
 
 func (b *Builder) configure(f func(*Config)) error {
@@ -203,9 +203,9 @@ func (b *Builder) find(id blobref.DeviceID) (int, error) {
 	return i, nil
 }
 
-// Build makes the next ring and the plan of moves that leads to it. Nothing happens until somebody uses the ring: to see
-// a plan before it is made, build and throw the ring away. When Plan.Pending is not zero, further steps (an Edit
-// without changes, after the window or Settle) bring the ring closer to its targets.
+// Build returns the next ring and the plan of the moves that lead to it. It has no side effects: to preview a plan,
+// build the ring and discard it. If Plan.Pending is not zero, further steps (an Edit without changes, after the window
+// or Settle) bring the ring closer to its targets.
 func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 	if !slices.ContainsFunc(b.devices, func(d Device) bool { return d.takes() }) {
 		return nil, nil, ErrNoPlace
@@ -238,7 +238,8 @@ func (b *Builder) Build(now time.Time, seed uint64) (*Ring, *Plan, error) {
 	return next, plan, nil
 }
 
-// counts is what each device held before, so that rounding may favour what is there already.
+// counts returns the number of replicas of each device in the previous ring, so that rounding can favor the current
+// placement.
 func (b *Builder) counts() map[blobref.DeviceID]int {
 	n := make(map[blobref.DeviceID]int)
 	if b.prev != nil {
@@ -249,8 +250,8 @@ func (b *Builder) counts() map[blobref.DeviceID]int {
 	return n
 }
 
-// keepMoves copies the times of moves that are still within the window, and forgets the others. A
-// time in the future (a clock set back) counts as now.
+// keepMoves copies the times of moves that are still within the window, and drops the others. A time in the future
+// (after the clock was set back) counts as now.
 func keepMoves(dst, src []uint32, now uint32, window time.Duration) {
 	w := uint32(min(window/time.Minute, math.MaxUint32))
 	for i, t := range src {

@@ -22,13 +22,14 @@ import (
 //	times: place of each partition's time in the list of times, 0 is "not moved", in as many bits as needed |
 //	CRC32C of all before (4 bytes, little endian)
 //
-// 2^16 partitions with 3 replicas take 98 KiB on 16 devices, 295 KiB on 4,096, and their names and move times besides.
+// 2^16 partitions with 3 replicas take 98 KiB on 16 devices and 295 KiB on 4,096 devices, plus the names of the devices
+// and the times of moves.
 const (
 	magic  = "ARNG"
 	format = 1
 )
 
-// ErrCorrupt: the bytes are not a ring, or not one of a format this program knows.
+// ErrCorrupt means that the bytes are not a ring in a format that this program knows.
 var ErrCorrupt = errors.New("ring: corrupt encoding")
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -83,7 +84,7 @@ func (r *Ring) Append(b []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
 }
 
-// moveTimes lists the different times, ascending, without 0.
+// moveTimes returns the distinct times of moves in ascending order, without 0.
 func moveTimes(moved []uint32) []uint32 {
 	seen := make(map[uint32]struct{})
 	for _, t := range moved {
@@ -99,11 +100,11 @@ func moveTimes(moved []uint32) []uint32 {
 	return times
 }
 
-// indexBits is how many bits number n things.
+// indexBits returns the number of bits that an index into n elements needs.
 func indexBits(n int) int { return bits.Len(uint(max(n, 1) - 1)) }
 
-// Decode reads an encoding made by Append. It never allocates more than the limits of a ring allow, and returns
-// only rings that hold the invariants of the package.
+// Decode decodes the output of Append. It never allocates more than the limits of a ring allow, and returns only rings
+// that satisfy the invariants of the package.
 func Decode(b []byte) (*Ring, error) {
 	if len(b) < len(magic)+1+4 || string(b[:len(magic)]) != magic {
 		return nil, fmt.Errorf("%w: not a ring", ErrCorrupt)
@@ -180,7 +181,7 @@ func decodeBody(b []byte) (*Ring, error) {
 	return r, nil
 }
 
-// check tests what a decoded ring must hold before its table is read.
+// check validates the settings and devices of a decoded ring before its table is read.
 func (r *Ring) check() error {
 	c := Config{Power: int(r.power), Replicas: r.replicas, Overload: r.overload, Window: r.window}
 	if err := c.Validate(); err != nil {

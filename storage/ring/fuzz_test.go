@@ -15,8 +15,8 @@ func seal(b []byte) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// FuzzDecode feeds bodies with a right checksum, so that the fuzzer gets past it. What decodes must be
-// a ring that can be used, measured, changed and encoded again to itself.
+// FuzzDecode adds a correct checksum to its inputs, so that the fuzzer gets past it. Every ring that decodes must
+// support lookups, reports and changes, and must survive being encoded again.
 func FuzzDecode(f *testing.F) {
 	for _, n := range []int{1, 3, 5} {
 		r := build(f, ring.Config{Power: 4, Replicas: 3, Window: time.Hour}, equalDevices(n), 1)
@@ -40,7 +40,7 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		if r.Partitions() > 1<<10 {
-			return // sound, but slow to walk
+			return // valid, but too slow to check
 		}
 		again, err := ring.Decode(r.Append(nil))
 		if err != nil || !bytes.Equal(again.Append(nil), r.Append(nil)) {

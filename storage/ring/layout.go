@@ -9,7 +9,7 @@ import (
 // none marks a slot of the table that has no device yet.
 const none = -1
 
-// layout is a table under construction. Devices are numbered by their place in Builder.devices.
+// layout is a table under construction. Devices are numbered by their index in Builder.devices.
 //
 // The penalty of a partition is how far the numbers of its replicas per zone and node are outside the bounds that
 // the targets set: 0 is the best dispersion. No phase ever makes the penalty of a partition worse by a move.
@@ -23,10 +23,10 @@ type layout struct {
 	count        []int   // replicas on a device now
 	table        []int32 // partition p: table[p*width : (p+1)*width]
 	frozen       []bool  // partitions that must not move in this step
-	isFresh      bool    // nothing is placed yet: moves cost nothing
+	isFresh      bool    // no replica is placed yet, so moves cost nothing
 	rng          *rand.Rand
 
-	// The partition that is looked at: replicas per zone and node.
+	// The numbers of replicas per zone and node of the current partition; see look.
 	inZone, inNode []int
 }
 
@@ -52,10 +52,10 @@ func newLayout(parts, replicas int, devices []Device, overload float64, rng *ran
 	return l
 }
 
-// row is the slots of a partition.
+// row returns the slots of a partition.
 func (l *layout) row(p int) []int32 { return l.table[p*l.width : (p+1)*l.width : (p+1)*l.width] }
 
-// over is how many replicas a device holds beyond its target; negative when it is short of them.
+// over returns how many replicas a device holds beyond its target. The result is negative if it holds too few.
 func (l *layout) over(d int32) int { return l.count[d] - l.leaf[d].target }
 
 // set puts device d into a slot of a partition.
@@ -69,7 +69,7 @@ func (l *layout) set(row []int32, slot int, d int32) {
 	}
 }
 
-// look counts the replicas per zone and node of a partition; unlook forgets them.
+// look makes a partition the current one by counting its replicas per zone and node. unlook resets the counts.
 func (l *layout) look(row []int32) {
 	for _, d := range row {
 		if d != none {
@@ -88,14 +88,14 @@ func (l *layout) unlook(row []int32) {
 	}
 }
 
-// A zone counts more than any number of nodes.
+// The penalty for a zone outweighs the penalties for any number of nodes.
 const zonePenalty = 2 * MaxReplicas
 
-// penaltyOf n replicas in a tier: one for each that is missing or too many.
+// penaltyOf returns the penalty for n replicas in a tier: 1 for each missing or excess replica.
 func penaltyOf(t *tier, n int) int { return max(0, n-t.upper) + max(0, t.lower-n) }
 
-// delta is the change of penalty of the partition looked at when device b takes the place of device a; none as a
-// means that b is added, none as b that a is dropped.
+// delta returns how the penalty of the current partition changes if device b replaces device a. If a is none, b is
+// added; if b is none, a is dropped.
 func (l *layout) delta(a, b int32) int {
 	zone := func(z int32, by int) int {
 		n := l.inZone[z]
@@ -122,8 +122,8 @@ func (l *layout) delta(a, b int32) int {
 	return d
 }
 
-// penalty of the partition looked at. Tiers that must have a replica in every partition are few, so
-// going through all of them is not worth avoiding.
+// penalty returns the penalty of the current partition. Few tiers must have a replica in every partition, so iterating
+// over all of them is cheap.
 func (l *layout) penalty() int {
 	sum := 0
 	for i, t := range l.zone {
@@ -144,10 +144,10 @@ func has(row []int32, d int32) bool {
 	return false
 }
 
-// fresh fills an empty table by systematic sampling: the devices lie on a line in an order that keeps zones and nodes
-// together and is shuffled for each partition, each as long as its target; a comb with a random offset and teeth at
-// the distance of one replica picks the devices. By construction each tier gets the floor or the ceiling of its share, so
-// dispersion is the best there is; counts are right on average, and balance mends the rest.
+// fresh fills an empty table by systematic sampling. The devices are laid out on a line, each as long as its target, in
+// an order that keeps zones and nodes together and is shuffled for each partition. A comb with a random offset, whose
+// teeth are one replica apart, picks the devices. So each tier gets the floor or the ceiling of its share, and the
+// dispersion is optimal. The counts are right on average, and balance corrects the rest.
 func (l *layout) fresh() {
 	l.isFresh = true
 	root := l.zone[0].parent
@@ -178,8 +178,9 @@ func (l *layout) fresh() {
 	}
 }
 
-// load copies the previous ring's table, dropping devices that are gone and replicas beyond the width.
-// Partitions with a time in moved are frozen, and so are those that drop a replica: one change at a time.
+// load copies the table of the previous ring, without failed and removed devices and without replicas beyond the width.
+// It freezes the partitions that have a time in moved, and those that drop a replica, so that a partition undergoes one
+// change at a time.
 func (l *layout) load(prev *Ring, moved []uint32) {
 	index := make(map[blobref.DeviceID]int32, len(l.devices))
 	for i := range l.devices {
@@ -199,7 +200,8 @@ func (l *layout) load(prev *Ring, moved []uint32) {
 			kept = append(kept, d)
 		}
 		row := l.row(p)
-		// Keep every replica in its slot: fill the row with the first ones, and let the others take the holes.
+		// Keep every replica in its slot: fill the row with the first replicas, and put the others into the empty
+		// slots.
 		n := copy(row, kept)
 		for _, d := range kept[n:] {
 			if i := slotOf(row, none); d != none && i >= 0 {
@@ -218,8 +220,8 @@ func (l *layout) load(prev *Ring, moved []uint32) {
 	}
 }
 
-// squeeze drops the worst of the replicas in row and d, when R has become smaller: first those that are to be
-// drained, then those that stand too close, then those on the devices that hold too much.
+// squeeze drops the worst of the replicas in row and d after R was lowered. It prefers a replica on a draining device,
+// then one that harms the dispersion, then one on a device above its target.
 func (l *layout) squeeze(row []int32, d int32) {
 	all := append(append(make([]int32, 0, MaxReplicas+1), row...), d)
 	l.look(all)
@@ -258,8 +260,8 @@ func slotOf(row []int32, d int32) int {
 	return -1
 }
 
-// replaceGone fills the empty slots: each with the device that disperses best, among those the one that is
-// furthest below its target. A partition that was filled is frozen for this step.
+// replaceGone fills each empty slot with the device that gives the best dispersion; among equal devices, with the one
+// that is furthest below its target. A partition that was filled is frozen for this step.
 func (l *layout) replaceGone() {
 	for _, p := range l.rng.Perm(l.parts) {
 		row := l.row(p)
@@ -286,7 +288,7 @@ func (l *layout) replaceGone() {
 	}
 }
 
-// ids is the table with the devices' real IDs.
+// ids returns the table with the real IDs of the devices.
 func (l *layout) ids() []blobref.DeviceID {
 	t := make([]blobref.DeviceID, len(l.table))
 	for i, d := range l.table {
@@ -295,7 +297,7 @@ func (l *layout) ids() []blobref.DeviceID {
 	return t
 }
 
-// pending counts the replicas that are not where the targets want them.
+// pending returns the number of replicas that must still move to reach the targets.
 func (l *layout) pending() int {
 	n := 0
 	for d := range l.devices {

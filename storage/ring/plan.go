@@ -7,13 +7,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Move is one replica that changes its device. From is 0 for a replica that is new, To is 0 for one that is dropped.
+// Move is the move of one replica to another device. From is 0 for a new replica, and To is 0 for a dropped replica.
 type Move struct {
 	Partition blobref.Partition
 	From, To  blobref.DeviceID
 }
 
-// Plan is what a step changes.
+// Plan describes the changes of a step.
 type Plan struct {
 	Moves   []Move
 	Pending int // replicas that are not yet where they belong after this step; further steps are needed
@@ -56,7 +56,7 @@ type Flow struct {
 	Replicas int
 }
 
-// Flows sums the moves up by pair of devices, in order of the pairs.
+// Flows returns the number of moves for each pair of devices, sorted by pair.
 func (p *Plan) Flows() []Flow {
 	n := make(map[[2]blobref.DeviceID]int)
 	for _, m := range p.Moves {
@@ -75,26 +75,26 @@ func (p *Plan) Flows() []Flow {
 	return fs
 }
 
-// DeviceReport is how one device stands.
+// DeviceReport describes the balance of one device.
 type DeviceReport struct {
 	Device   Device
 	Replicas int     // partitions it holds a replica of
-	Share    float64 // replicas that its weight alone asks for
+	Share    float64 // replicas that it would hold by weight alone
 	Target   int     // replicas the next step aims at
 	Off      float64 // (Replicas-Share)/Share in percent; 0 when the share is 0
 }
 
-// Report is how a ring stands.
+// Report describes the balance and dispersion of a ring.
 type Report struct {
 	Devices []DeviceReport
 	// Balance is the largest deviation of a device from its weight's share, in percent. Dispersion beyond
 	// what weights allow costs balance: see Ring.Overload.
 	Balance float64
-	// Dispersion is the percentage of partitions whose replicas stand closer together than they must.
+	// Dispersion is the percentage of partitions whose replicas are in fewer zones or nodes than they could be.
 	Dispersion float64
-	// Zones and Nodes tell in how many different ones the replicas of a partition lie, at least.
+	// Zones and Nodes are the minimum numbers of different zones and nodes that hold the replicas of a partition.
 	Zones, Nodes int
-	// Misplaced counts replicas off their target.
+	// Misplaced is the number of replicas that must move to reach the targets.
 	Misplaced int
 }
 

@@ -11,33 +11,33 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// Limits of a ring. They bound what a decoder may be made to allocate.
+// Limits of a ring. They also limit how much memory an input can make the decoder allocate.
 const (
 	MaxPower    = 20   // 2^20 partitions
 	MaxReplicas = 16   // replicas of a partition
 	MaxDevices  = 4096 // devices in the ring at one time
 	MaxNameLen  = 255  // bytes of a zone, node, name or hint
 
-	// Weights are 0 or within these, so that the arithmetic of shares stays exact enough.
+	// A weight is 0 or within these bounds, so that the arithmetic of shares stays exact enough.
 	MinWeight = 1e-3
 	MaxWeight = 1e9
 )
 
-// DefaultPower suits a single machine: 4,096 partitions balance some dozens of disks to well under a
-// percent, and the whole ring is a few KiB.
+// DefaultPower suits a single node: 4,096 partitions balance some dozens of disks to well under a percent, and the
+// whole ring takes a few KiB.
 const DefaultPower = 12
 
-// State says whether a device takes data.
+// State says whether a device accepts data.
 type State uint8
 
 // The states of a device.
 const (
 	Active   State = iota // takes its share
-	Draining              // healthy but giving away all it has, step by step
-	Failed                // gone: its replicas are placed anew at once
+	Draining              // healthy, but its replicas move to other devices step by step
+	Failed                // lost; its replicas are assigned to other devices at once
 )
 
-// String names the state as the admin commands print it.
+// String returns the name that admin commands show.
 func (s State) String() string {
 	switch s {
 	case Active:
@@ -53,10 +53,10 @@ func (s State) String() string {
 // Device is one disk of one node.
 type Device struct {
 	ID     blobref.DeviceID // from 1, never reused within a ring
-	Zone   string           // failure domain above the node: a rack, a room
-	Node   string           // the machine
-	Name   string           // what people call it
-	Hint   string           // where the node finds it: a path
+	Zone   string           // failure domain above the node, such as a rack
+	Node   string           // the node that has the disk
+	Name   string           // name for operators
+	Hint   string           // path at which the node finds the device
 	Weight float64          // share of the data it should hold, relative to the others; usually its size in GiB
 	State  State
 }
@@ -74,37 +74,37 @@ type Ring struct {
 	overload float64
 	window   time.Duration
 	nextID   uint32
-	devices  []Device           // by ID
+	devices  []Device           // sorted by ID
 	table    []blobref.DeviceID // partition p: table[p*width : (p+1)*width]
 	moved    []uint32           // minute (Unix time / 60) of the partition's last move, 0 = free to move
 }
 
-// Version numbers the rings of a cluster, from 1 without gaps.
+// Version returns the version of the ring. The versions of a cluster's rings start at 1 and have no gaps.
 func (r *Ring) Version() uint64 { return r.version }
 
-// Power is P: the ring has 2^P partitions. It never changes.
+// Power returns P: the ring has 2^P partitions. It never changes.
 func (r *Ring) Power() int { return int(r.power) }
 
-// Partitions is 2^P.
+// Partitions returns the number of partitions, 2^P.
 func (r *Ring) Partitions() int { return 1 << r.power }
 
-// Replicas is the configured R, which may be more than there are devices.
+// Replicas returns the configured number of replicas R, which may exceed the number of devices.
 func (r *Ring) Replicas() int { return r.replicas }
 
-// Width is the number of replicas each partition has: min(R, devices that take data).
+// Width returns the number of replicas that each partition has: min(R, devices that accept data).
 func (r *Ring) Width() int { return r.width }
 
-// Quorum is the number of synced copies that make a write durable: the majority of min(R, devices). Failed and
-// draining devices count until they are removed, so that losing devices never lowers what a write promises.
+// Quorum returns the number of synced replicas that make a write durable: the majority of min(R, devices). Failed and
+// draining devices count until they are removed, so that the loss of devices never weakens the guarantee of a write.
 func (r *Ring) Quorum() int { return min(r.replicas, len(r.devices))/2 + 1 }
 
-// Overload is the share a device may take beyond its weight for the sake of dispersion.
+// Overload returns the fraction by which a device may exceed its weight's share to improve dispersion.
 func (r *Ring) Overload() float64 { return r.overload }
 
-// Window is the time in which a partition that moved is not moved again.
+// Window returns the time in which a partition that has moved is not moved again.
 func (r *Ring) Window() time.Duration { return r.window }
 
-// All returns the devices by ID. Do not change the slice.
+// All returns the devices, sorted by ID. The caller must not modify the slice.
 func (r *Ring) All() []Device { return r.devices }
 
 // Device finds a device by its ID.
@@ -120,7 +120,8 @@ func (r *Ring) find(id blobref.DeviceID) (int, bool) {
 	return slices.BinarySearchFunc(r.devices, id, func(d Device, id blobref.DeviceID) int { return int(d.ID) - int(id) })
 }
 
-// PartitionOf hashes the parts of a name, in order and with their borders: ("ab", "c") is not ("a", "bc").
+// PartitionOf returns the partition for the hash of the parts of a name. Their order and boundaries matter: ("ab", "c")
+// differs from ("a", "bc").
 func (r *Ring) PartitionOf(parts ...[]byte) blobref.Partition {
 	h := r.salt
 	for _, p := range parts {
@@ -138,8 +139,8 @@ func (r *Ring) PartitionOfStrings(parts ...string) blobref.Partition {
 	return blobref.Partition(h >> (64 - r.power))
 }
 
-// Devices returns the primaries of a partition, which are as good as each other. Do not change the slice.
-// A partition outside the ring has none.
+// Devices returns the primaries of a partition, which all have the same rank. The caller must not modify the slice. A
+// partition outside the ring has no primaries.
 func (r *Ring) Devices(p blobref.Partition) []blobref.DeviceID {
 	i := int(p) * r.width
 	if i+r.width > len(r.table) {
@@ -153,9 +154,9 @@ func (r *Ring) IsPrimary(p blobref.Partition, id blobref.DeviceID) bool {
 	return slices.Contains(r.Devices(p), id)
 }
 
-// Handoffs yields the devices that stand in for the primaries of p when those are down, best first: devices in zones
-// that no primary uses, then on nodes that no primary uses, then the others; within a class in an order
-// that is fixed for the partition and spreads the load of a lost device over all others.
+// Handoffs yields the devices that replace the primaries of p while those are down, best first: devices in zones that
+// no primary uses, then devices on nodes that no primary uses, then the others. Within each class the order is fixed
+// for the partition, and spreads the load of a lost device over all other devices.
 func (r *Ring) Handoffs(p blobref.Partition) iter.Seq[blobref.DeviceID] {
 	return func(yield func(blobref.DeviceID) bool) {
 		primaries := r.Devices(p)
@@ -207,8 +208,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// OnOneNode reports whether all replicas of a partition are on one node. That can be so in a ring with several: before the
-// last step of a change, or if one node has devices in several zones.
+// OnOneNode reports whether all replicas of a partition are on one node. This can happen in a ring with several nodes:
+// before the last step of a change, or if one node has devices in several zones.
 func (r *Ring) OnOneNode(p blobref.Partition) bool {
 	ids := r.Devices(p)
 	node := func(id blobref.DeviceID) string { d, _ := r.Device(id); return d.Node }

@@ -15,7 +15,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-func TestFreshRingOnRandomClusters(t *testing.T) {
+func TestFreshRingIsBalancedAndDispersed(t *testing.T) {
 	for seed := range 3 * *seeds {
 		rng := rand.New(rand.NewPCG(seed, 1))
 		c := cluster{1 + rng.IntN(5), 1 + rng.IntN(4), 1 + rng.IntN(6), nil}
@@ -42,7 +42,7 @@ func TestBalanceWithinOnePercentAtFullSize(t *testing.T) {
 		if rep := r.Report(); rep.Balance > 1 || rep.Dispersion != 0 {
 			t.Errorf("seed %d: balance %.2f %%, dispersion %.2f %%", seed, rep.Balance, rep.Dispersion)
 		}
-		// And after devices came and went.
+		// The same must hold after devices were added and removed.
 		for change := range 3 {
 			b := r.Edit()
 			if change == 1 {
@@ -65,7 +65,7 @@ func add(t testing.TB, b *ring.Builder, d ring.Device) blobref.DeviceID {
 	return id
 }
 
-func TestReplicasLieApart(t *testing.T) {
+func TestReplicasAreDispersed(t *testing.T) {
 	for _, tc := range []struct {
 		name                  string
 		zones, nodes, devices int
@@ -121,11 +121,11 @@ func TestOverloadTradesBalanceForDispersion(t *testing.T) {
 	}
 }
 
-func TestMinimalMovement(t *testing.T) {
+func TestChangesMoveFewReplicas(t *testing.T) {
 	for _, power := range []int{12, 16} {
 		for _, n := range []int{4, 12, 30} {
 			if power == 16 && n != 12 {
-				continue // the small ring shows it as well
+				continue // the small ring covers this case
 			}
 			r := build(t, ring.Config{Power: power, Replicas: 3}, equalDevices(n), 7)
 			total := r.Partitions() * 3
@@ -196,7 +196,7 @@ func change(t testing.TB, b *ring.Builder, rng *rand.Rand) string {
 	}
 }
 
-func TestRandomChanges(t *testing.T) {
+func TestRandomChangesKeepTheInvariants(t *testing.T) {
 	for seed := range *seeds {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		c := cluster{1 + rng.IntN(4), 1 + rng.IntN(3), 1 + rng.IntN(3), []float64{1, 2, 1.5}}
@@ -257,7 +257,7 @@ func TestWindowHoldsPartitionsStill(t *testing.T) {
 	if plan3.Pending == 0 {
 		t.Error("plan does not say that the drain is unfinished")
 	}
-	// A failed device is replaced whatever the window says.
+	// A failed device is replaced even within the window.
 	b = r3.Edit()
 	testutil.Must(t, b.Fail(2))
 	r4, _, err := b.Build(epoch.Add(59*time.Minute), 3)
@@ -336,7 +336,7 @@ func TestPartitionOf(t *testing.T) {
 		counts[p]++
 	}
 	for p, n := range counts {
-		if n < 20 || n > 120 { // 64 expected, 8 the deviation
+		if n < 20 || n > 120 { // the mean is 64, the standard deviation 8
 			t.Fatalf("partition %d got %d keys of 64 expected", p, n)
 		}
 	}
@@ -351,7 +351,7 @@ func TestPartitionOf(t *testing.T) {
 
 const goldenPartition = 3350
 
-func TestEncodingSize(t *testing.T) {
+func TestEncodingIsSmall(t *testing.T) {
 	for _, n := range []int{3, 300} {
 		r := build(t, ring.Config{Power: 16, Replicas: 3, Window: time.Hour}, equalDevices(n), 1)
 		for i := range 4 {
@@ -369,13 +369,13 @@ func TestEncodingSize(t *testing.T) {
 	}
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidChangesAreRefused(t *testing.T) {
 	for _, c := range []ring.Config{
 		{Power: -1, Replicas: 1}, {Power: 21, Replicas: 1}, {Power: 4}, {Power: 4, Replicas: 17},
 		{Power: 4, Replicas: 1, Overload: -1}, {Power: 4, Replicas: 1, Overload: math.NaN()}, {Power: 4, Replicas: 1, Window: -1},
 	} {
 		if _, err := ring.New(c); !errors.Is(err, ring.ErrInvalid) {
-			t.Errorf("%+v: %v", c, err)
+			t.Errorf("New(%+v): %v, want ErrInvalid", c, err)
 		}
 	}
 	b, err := ring.New(ring.DefaultConfig())

@@ -161,7 +161,7 @@ func converge(t testing.TB, b *ring.Builder, r *ring.Ring, seed uint64) (*ring.R
 	return nil, 0
 }
 
-// checkSettled checks balance and dispersion of a ring that has come to rest. For a fresh ring both are exact.
+// checkSettled checks the balance and dispersion of a ring that needs no more steps. For a fresh ring both are exact.
 func checkSettled(t testing.TB, r *ring.Ring, fresh bool) {
 	t.Helper()
 	rep := r.Report()

@@ -9,21 +9,21 @@ import (
 	"github.com/aureole-cloud/aureole/storage/blobref"
 )
 
-// tier is a node of the failure-domain tree: the cluster, a zone, a machine or a device.
+// tier is a vertex in the tree of failure domains: the cluster, a zone, a node or a device.
 type tier struct {
 	children []*tier
 	parent   *tier
 	depth    int // 0 cluster, 1 zone, 2 node, 3 device
-	cap      int // devices below that take data
+	cap      int // devices in the tier that accept data
 	weight   float64
 
 	weighted float64 // replicas per partition by weight alone
 	wanted   float64 // replicas per partition for the best dispersion
-	share    float64 // what overload makes of the two
+	share    float64 // the point between weighted and wanted that the overload allows
 	current  int     // replicas held now
 	target   int     // replicas to hold, over all partitions
 
-	lower, upper int // replicas of one partition
+	lower, upper int // bounds for the replicas of one partition
 	index        int // zone, node or device number
 }
 
@@ -66,9 +66,10 @@ func tree(devices []Device, counts map[blobref.DeviceID]int) (root *tier, zones,
 	return root, zones, nodes, leaves
 }
 
-// setTargets decides how many replicas every tier holds of all and of each partition.
+// setTargets decides how many replicas every tier holds, in total and per partition.
 func setTargets(root *tier, leaves []*tier, parts, width int, overload float64) {
-	// By weight alone: no device holds more than one replica of a partition, what it cannot hold goes to the others.
+	// Shares by weight alone. No device holds more than one replica of a partition, so its excess goes to the other
+	// devices.
 	spread(float64(width), leaves,
 		func(t *tier) (float64, float64, float64) { return t.weight, 0, float64(t.cap) },
 		func(t *tier, x float64) {
@@ -76,10 +77,11 @@ func setTargets(root *tier, leaves []*tier, parts, width int, overload float64) 
 				t.weighted += x
 			}
 		})
-	// For dispersion: at every tier as even as it can be.
+	// Shares for the best dispersion: as even as possible at every tier.
 	root.wanted = float64(width)
 	disperseShares(root)
-	// The overload that full dispersion needs, and the point between the two that the given overload allows.
+	// Compute the overload that full dispersion needs, and then the point between the two shares that the given
+	// overload allows.
 	required := 0.0
 	for _, t := range leaves {
 		if t.weighted > 0 {
@@ -103,7 +105,7 @@ func setTargets(root *tier, leaves []*tier, parts, width int, overload float64) 
 }
 
 // disperseShares sets the wanted share of the children of t so that each partition can have between l and h replicas in
-// each of them, where l is as high and h as low as possible; between those bounds weights rule.
+// each child, where l is as high and h as low as possible. Within these bounds, the weights decide.
 func disperseShares(t *tier) {
 	if len(t.children) == 0 {
 		return
@@ -133,8 +135,8 @@ func disperseShares(t *tier) {
 	}
 }
 
-// spread divides total over the tiers in proportion to their weight, but within their bounds. The
-// answer is clamp(f*weight, low, high) for the one factor f that makes the sum right.
+// spread divides total over the tiers in proportion to their weights, but within their bounds. The result is
+// clamp(f*weight, low, high) for the factor f that makes the sum equal to total.
 func spread(total float64, ts []*tier, item func(*tier) (weight, low, high float64), set func(*tier, float64)) {
 	at := func(f float64, t *tier) float64 {
 		w, lo, hi := item(t)
@@ -163,15 +165,15 @@ func spread(total float64, ts []*tier, item func(*tier) (weight, low, high float
 }
 
 // apportion rounds the shares to whole replicas from the top down: each tier gets the floor or the ceiling of its exact
-// share, and the children of a tier sum up to it. The ceiling goes first to those who hold that much
-// already, so that rounding moves nothing.
+// share, and the targets of its children add up to its own. Tiers that already hold the ceiling get it first, so that
+// rounding moves nothing.
 func apportion(t *tier, parts int) {
 	t.lower = t.target / parts
 	t.upper = (t.target + parts - 1) / parts
 	if len(t.children) == 0 {
 		return
 	}
-	const eps = 1e-6 // shares are sums of floats; a whole number must be seen as one
+	const eps = 1e-6 // shares are sums of floats, so whole numbers are inexact
 	type part struct {
 		t    *tier
 		frac float64
@@ -201,7 +203,8 @@ func apportion(t *tier, parts int) {
 		open[i].t.target++
 		left--
 	}
-	// Rounding errors of the floats can leave a replica or two; give or take them where there is room.
+	// Floating-point errors can leave a difference of a replica or two. Add them to or take them from children that
+	// allow it.
 	for _, c := range t.children {
 		for left > 0 && c.target < c.cap*parts {
 			c.target++

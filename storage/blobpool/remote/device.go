@@ -21,7 +21,8 @@ const (
 	usageEvery = 2 * time.Second
 	// fetchLen is the size up to which Open fetches a blob, which saves a second call.
 	fetchLen = 64 << 10
-	// diskTimeout is how long a member that answers pings may take for one frame, because its disk hangs.
+	// diskTimeout is how long a node that responds to pings may take for one frame. It limits the wait for a disk that
+	// hangs.
 	diskTimeout = 30 * time.Second
 )
 
@@ -30,7 +31,7 @@ type Device struct {
 	node   *peer.Node
 	nodeID string
 	id     blobref.DeviceID
-	prefix peer.Message // of all requests
+	prefix peer.Message // beginning of all requests
 	usage  atomic.Pointer[blob.Usage]
 	chunks sync.Pool
 
@@ -41,7 +42,7 @@ type Device struct {
 
 var _ blobpool.Remote = (*Device)(nil)
 
-// Open returns a device of another member, which may be away. The caller must call Close.
+// Open returns a device of another node, which may be unreachable. The caller must call Close.
 func Open(node *peer.Node, nodeID string, id blobref.DeviceID) *Device {
 	return open(node, nodeID, id, nil)
 }
@@ -171,7 +172,7 @@ func (d *Device) Each(ctx context.Context, from, to blobref.Partition, fn func(b
 	})
 }
 
-// Verify implements blobpool.Device. The body is read where it is.
+// Verify implements blobpool.Device. The device's own node reads the body, which is not transferred.
 func (d *Device) Verify(ctx context.Context, ref blobref.Ref, limit func(ctx context.Context, n int) error) error {
 	_, err := d.call(ctx, d.request(opVerify, ref))
 	if err == nil && limit != nil {
@@ -186,7 +187,8 @@ func (d *Device) Quarantine(ctx context.Context, ref blobref.Ref) error {
 	return err
 }
 
-// Open implements blobpool.Device. The reader holds nothing on the other member, so a read may find the replica moved.
+// Open implements blobpool.Device. The reader holds no resources on the other node, so the replica may have been moved
+// by the time of a read.
 func (d *Device) Open(ctx context.Context, ref blobref.Ref) (blobpool.DeviceReader, error) {
 	r := reader{d: d, ref: ref}
 	if ref.Size <= fetchLen {
@@ -194,7 +196,7 @@ func (d *Device) Open(ctx context.Context, ref blobref.Ref) (blobpool.DeviceRead
 		_, err := r.WriteRange(ctx, body, 0, ref.Size)
 		if _, damaged := errors.AsType[*blob.CorruptError](err); err == nil {
 			return reader{d, ref, body.Bytes()}, nil
-		} else if !damaged { // a part of a damaged one may be readable
+		} else if !damaged { // a part of a damaged replica may be readable
 			return nil, err
 		}
 	}
@@ -249,7 +251,7 @@ func (d *Device) Create(_ context.Context, ref blobref.Ref, back blobref.BackRef
 
 type writer struct {
 	d       *Device
-	request []byte // nil after the end
+	request []byte // nil after Commit or Abort
 	left    int64
 	streams bool
 	conn    *peer.Conn

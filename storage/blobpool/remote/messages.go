@@ -13,8 +13,8 @@ import (
 // method is the method of all calls to the devices of another node.
 const method peer.Method = 5
 
-// A request is one of these numbers, the device, a reference, and the fields of the operation. The last frame of an answer
-// begins with a status. Before it, opRead and opList send frames of data and an empty one.
+// A request consists of one of these numbers, the device, a reference, and the fields of the operation. The last frame
+// of a response begins with a status. Before that frame, opRead and opList send frames of data and an empty frame.
 const (
 	opWrite      = 1
 	opRead       = 2
@@ -34,7 +34,7 @@ type chunk [chunkLen]byte
 
 func newChunk() any { return new(chunk) }
 
-// frames sends what is written to it.
+// frames is a writer that sends its data as frames.
 type frames struct{ c *peer.Conn }
 
 func (f frames) Write(p []byte) (int, error) {
@@ -46,7 +46,7 @@ func (f frames) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// The statuses. Those of sentinels follow.
+// The statuses of a response. The errors that sentinels returns are numbered from statusSentinels.
 const (
 	statusOK = iota
 	statusOther
@@ -97,7 +97,7 @@ func decodeRef(d *peer.Decoder) (r blobref.Ref) {
 	return r
 }
 
-// appendInfo leaves out the place of the blob, which means nothing on another machine.
+// appendInfo encodes in without the place of the blob, which means nothing on another node.
 func appendInfo(m peer.Message, in blob.Info) peer.Message {
 	return appendRef(m, in.Ref).Bytes(in.Owner).Uint(uint64(in.Created.UnixNano()))
 }

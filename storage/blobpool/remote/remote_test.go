@@ -16,7 +16,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/ring"
 )
 
-// connect returns a device as another member sees it, and the node that serves it.
+// connect returns a device as another node sees it, and the node that serves it.
 func connect(t *testing.T, local blobpool.Device) (blobpool.Device, *peer.Node) {
 	var net peertest.Network
 	near, far := testutil.MustGet(net.Node("near", time.Minute))(t), testutil.MustGet(net.Node("far", time.Minute))(t)
@@ -27,11 +27,11 @@ func connect(t *testing.T, local blobpool.Device) (blobpool.Device, *peer.Node) 
 	return d, far
 }
 
-func TestContract(t *testing.T) {
+func TestRemoteDeviceMeetsTheContract(t *testing.T) {
 	devicetest.Run(t, func(t *testing.T, local blobpool.Device) blobpool.Device { d, _ := connect(t, local); return d })
 }
 
-// Two disks of one machine are a majority of three replicas, but they are lost together.
+// Two disks of one node are a majority of three replicas, but they can be lost together.
 func TestWriteNeedsTwoNodes(t *testing.T) {
 	b := testutil.MustGet(ring.New(ring.Config{Power: 8, Replicas: 3, Window: time.Hour}))(t)
 	devices := map[blobref.DeviceID]blobpool.Device{}

@@ -1,9 +1,9 @@
-// Package remote makes the devices of one member available to the others.
+// Package remote makes the devices of one node available to the other nodes.
 //
 // # Guarantees
 //
-//   - A [Device] behaves like the device behind it: Commit returns nil only after that one has synced, and only verified
-//     bytes are sent. A broken connection is never reported as a missing or damaged blob.
+//   - A [Device] behaves like the local device that it represents: Commit returns nil only after the local device has
+//     synced, and only verified bytes are sent. A broken connection is never reported as a missing or damaged blob.
 //   - Bodies are streamed, so memory does not grow with their size. A write whose connection ends early leaves nothing.
 //
 // # Dependencies
@@ -24,7 +24,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// maxChunks is the number of writes that get a whole chunk. When there are more, members send short frames.
+// maxChunks is the number of concurrent writes that get a buffer of a whole chunk. When there are more, nodes send
+// short frames.
 const maxChunks = 64
 
 type server struct {
@@ -34,7 +35,7 @@ type server struct {
 	snapshots sync.Map     // blobpool.Device by number
 }
 
-// Serve answers calls for the local devices that acquire returns; see [blobpool.Pool.Acquire].
+// Serve handles calls for the local devices that acquire returns; see [blobpool.Pool.Acquire].
 func Serve(n *peer.Node, acquire func(blobref.DeviceID) (blobpool.Device, func(), bool)) {
 	s := &server{acquire: acquire, chunks: sync.Pool{New: newChunk}}
 	n.Handle(method, s.serve)
@@ -95,7 +96,7 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	return nil, fmt.Errorf("operation %d of devices is not known", op)
 }
 
-// write takes the body from the request, or from further frames, of which an empty one says to commit.
+// write takes the body from the request or from further frames. An empty frame commits the blob.
 func (s *server) write(ctx context.Context, c *peer.Conn, dev blobpool.Device, ref blobref.Ref, d *peer.Decoder) ([]byte, error) {
 	back, more := d.Bytes(), d.Bool()
 	if d.Err != nil {

@@ -13,8 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Hold is a [blob.Hold] on another member, and then the snapshot that was taken with it. It is one call, so both end when the
-// caller dies. The member says that it holds the device, waits for a frame, and answers with the number of the snapshot.
+// Hold is a [blob.Hold] on another node, and later the snapshot that was taken with it. Both belong to one call, so
+// both end when the caller dies. The node confirms that it holds the device, waits for a frame, and responds with the
+// number of the snapshot.
 type Hold struct{ c *peer.Conn }
 
 // Hold keeps the device from removing blobs until Snapshot is called, for at most a minute. The caller must call Close.
@@ -49,7 +50,7 @@ func OpenSnapshot(node *peer.Node, nodeID string, id blobref.DeviceID, number ui
 	return open(node, nodeID, id, peer.Message{opInSnapshot}.Uint(number))
 }
 
-// hold calls release when it no longer needs the device, so that the member can stop while the snapshot is read.
+// hold calls release when it no longer needs the device, so that the node can stop while the snapshot is read.
 func (s *server) hold(c *peer.Conn, dev blobpool.Device, release func()) error {
 	number := rand.Uint64()
 	dir, err := takeSnapshot(c, dev, fmt.Sprintf("%016x", number))
