@@ -90,7 +90,7 @@ func goroutinesMeet(t Test) bool {
 			return true
 		}
 	}
-	if t.Name == "TestFaults" || t.Name == "TestScale" {
+	if t.Name == "TestFaults" || t.Name == "TestOpenScalesToManyBlobs" {
 		return false // each would take a third of the tier's budget; the long tier has them
 	}
 	// These tests start their goroutines in helpers.
