@@ -73,7 +73,7 @@ func TestValidate(t *testing.T) {
 func TestUUIDFor(t *testing.T) {
 	a := hypervisor.UUIDFor("ec2", "i-1")
 	if a != hypervisor.UUIDFor("ec2", "i-1") || a == hypervisor.UUIDFor("ec2", "i-2") || !strings.HasPrefix(a, "ec2") || len(a) != 36 {
-		t.Errorf("UUID %q", a)
+		t.Errorf("UUIDFor returned the unexpected UUID %q", a)
 	}
 }
 

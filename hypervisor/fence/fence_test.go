@@ -57,7 +57,7 @@ func TestStopsAtTheDeadlineThoughTheKeeperHangs(t *testing.T) {
 	awaitStop(t, pid)
 	late := Now() - deadline
 	if t.Logf("stopped %v after the deadline", late); late < 0 {
-		t.Error("too early")
+		t.Error("the process was stopped before the deadline")
 	}
 }
 

@@ -71,7 +71,7 @@ func (s *Suite) testOwners(t *testing.T) {
 		select {
 		case e := <-events:
 			if e.Kind != hypervisor.EventResync {
-				t.Fatalf("a stranger heard of %+v", e)
+				t.Fatalf("a driver of another owner received the event %+v", e)
 			}
 		case <-quiet:
 			quiet = nil
@@ -115,7 +115,7 @@ func (s *Suite) testCalls(t *testing.T) {
 	c, err := m.d.Capacity(m.ctx())
 	m.check("capacity", err)
 	if c.VCPUs < 1 || c.Memory < 1<<20 || c.MemoryFree < 1 || c.MemoryFree > c.Memory || c.Arch == "" || c.Version == "" {
-		t.Fatalf("capacity %+v", c)
+		t.Fatalf("Capacity returned implausible values: %+v", c)
 	}
 	if (c.Accel != hypervisor.AccelNone) != s.Guests {
 		t.Fatalf("capacity: acceleration %q, guests %v", c.Accel, s.Guests)

@@ -33,7 +33,7 @@ func (s *Suite) testGuest(t *testing.T) {
 	t.Logf("start %v, up %v, %v of CPU, RSS %d MiB", started.Round(time.Millisecond), time.Since(begin).Round(time.Millisecond),
 		stats.CPUTime.Round(time.Millisecond), stats.MemoryRSS>>20)
 	if stats.CPUTime == 0 || stats.MemoryRSS == 0 {
-		t.Errorf("stats %+v", stats)
+		t.Errorf("Stats returned implausible values: %+v", stats)
 	}
 
 	s.identity(m, c)
@@ -46,7 +46,7 @@ func (s *Suite) testGuest(t *testing.T) {
 	log, err = hypervisor.TailConsole(m.spec.ConsoleLog, 1<<16)
 	m.check("console log", err)
 	if !bytes.Contains(log, []byte(s.Ready)) || !bytes.Contains(log, []byte("second")) {
-		t.Fatalf("console log: %q", log)
+		t.Fatalf("the console log lacks the expected output: %q", log)
 	}
 
 	// Another driver of the same owner, as after a restart of the server, finds the VM and can control it.

@@ -170,7 +170,7 @@ func (m *testVM) event(what string) hypervisor.Event {
 		// events.
 		if e.Kind == hypervisor.EventResync {
 			if m.lists++; m.lists > 2 {
-				m.t.Fatalf("%s: told to list for the third time", what)
+				m.t.Fatalf("%s: got a third EventResync, want at most two", what)
 			}
 		}
 		return e

@@ -83,7 +83,7 @@ func TestFillResumesAndKeepsEarlierWrites(t *testing.T) {
 	}
 	noErrors(t, errorOf(dev.WriteAt(want[1000:200_000], 1000)), errorOf(dev.ReadAt(got[:3*block], 0)), dev.Close())
 	if !bytes.Equal(got[:3*block], want[:3*block]) {
-		t.Error("the disk has other bytes than its export")
+		t.Error("the disk's content differs from that of its export")
 	}
 	list, err := image.Blocks(ctx, d, block, 0)
 	noErrors(t, err)
@@ -105,7 +105,7 @@ func TestFillResumesAndKeepsEarlierWrites(t *testing.T) {
 	dev, err = image.Open(ctx, d)
 	noErrors(t, err)
 	if noErrors(t, errorOf(dev.ReadAt(got, 0)), dev.Close()); !bytes.Equal(got, want) {
-		t.Error("the filled disk has other bytes")
+		t.Error("the disk's content changed during Fill")
 	}
 }
 
@@ -121,6 +121,6 @@ func TestEncryptedRawDiskStartsAsZeros(t *testing.T) {
 	noErrors(t, err)
 	got := make([]byte, 2*block)
 	if noErrors(t, errorOf(dev.ReadAt(got, 0)), dev.Close()); !bytes.Equal(got[:block], make([]byte, block)) {
-		t.Error("it has other bytes")
+		t.Error("the disk's content differs from the expected bytes")
 	}
 }

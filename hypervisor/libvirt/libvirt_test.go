@@ -133,6 +133,6 @@ func TestUndefineAfterPowerCut(t *testing.T) {
 		t.Error(err)
 	}
 	if os.Remove(left) == nil {
-		t.Errorf("%s is left", left)
+		t.Errorf("%s was not removed", left)
 	}
 }

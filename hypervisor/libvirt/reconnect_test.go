@@ -183,7 +183,7 @@ func TestDriverReconnectsToTheDaemon(t *testing.T) {
 		}
 	}
 	if ctx.Err() != nil {
-		t.Fatal("told nothing of the pause")
+		t.Fatal("the watcher received no event for the pause")
 	}
 
 	// A hanging daemon blocks no caller longer than the caller's context allows, and the driver closes the connection.

@@ -306,5 +306,5 @@ func freeTarget(domains ...*lx.Domain) (string, error) {
 			return name, nil
 		}
 	}
-	return "", fmt.Errorf("%w: the machine has %d disks already", hypervisor.ErrInvalid, hypervisor.MaxDisks)
+	return "", fmt.Errorf("%w: the VM has %d disks already", hypervisor.ErrInvalid, hypervisor.MaxDisks)
 }

@@ -96,7 +96,7 @@ func check(t *testing.T, c *s3.Client, acknowledged map[string]int) {
 			body, err := io.ReadAll(out.Body)
 			testutil.Must(t, errors.Join(err, out.Body.Close()))
 			if !bytes.Equal(body, content(*o.Key, len(body))) {
-				t.Errorf("%s came back different", *o.Key)
+				t.Errorf("%s has different content after the restore", *o.Key)
 			}
 			if size, ok := acknowledged[*o.Key]; ok && size == len(body) {
 				found++
@@ -147,7 +147,7 @@ func TestBackupToABucketIsRestored(t *testing.T) {
 		testutil.Must(t, err)
 	}
 	if all := list(t, env, "s3://backups/a/"); len(all) != 2 || all[1].NewBytes > all[1].Bytes/20 {
-		t.Errorf("backups: %+v", all)
+		t.Errorf("unexpected list of backups: %+v", all)
 	}
 	_, err = aureole(t, env, "backup", "prune", "s3://backups/a", "--keep", "1")
 	testutil.Must(t, err)

@@ -107,7 +107,7 @@ func TestBackupUnderLoadHasAcknowledgedWrites(t *testing.T) {
 	testutil.Must(t, err)
 	all := list(t, nil, place)
 	if len(all) != 3 || all[2].State != "complete" || all[0].NewBytes < 50<<20 || all[2].NewBytes > all[2].Bytes/20 {
-		t.Errorf("backups: %+v", all)
+		t.Errorf("unexpected list of backups: %+v", all)
 	}
 	noSnapshots(t, s)
 

@@ -141,7 +141,7 @@ func TestBrokenChunkedBodiesAreRefused(t *testing.T) {
 				}
 				got := u.ok(&wire.Request{Method: "GET", Path: "/" + bucket + "/good"})
 				if !bytes.Equal(got.Body, body) {
-					t.Errorf("%d bytes came back of %d", len(got.Body), size)
+					t.Errorf("GET returned different content: %d bytes, want %d", len(got.Body), size)
 				}
 			})
 		}

@@ -77,7 +77,7 @@ func TestBrokenHTTPFramingIsRefused(t *testing.T) {
 		ends(t, br)
 		got := u.ok(&wire.Request{Method: "GET", Path: "/" + bucket + "/long"})
 		if string(got.Body) != "12345" {
-			t.Errorf("stored %q", got.Body)
+			t.Errorf("the stored object has the unexpected content %q", got.Body)
 		}
 		u.ok(&wire.Request{Method: "DELETE", Path: "/" + bucket + "/long"})
 	})

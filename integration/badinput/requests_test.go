@@ -152,7 +152,7 @@ func TestInvalidRequestsAreRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		if reply.Status != 404 || len(reply.Body) != 0 {
-			t.Errorf("HEAD of nothing: %d with %d bytes", reply.Status, len(reply.Body))
+			t.Errorf("HEAD of a missing key: unexpected status %d or body of %d bytes", reply.Status, len(reply.Body))
 		}
 	})
 	u.unharmed()

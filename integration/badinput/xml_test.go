@@ -112,7 +112,7 @@ func TestBadXMLDocumentsAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	if reply.Status != 404 {
-		t.Errorf("a refused document made a bucket: %d", reply.Status)
+		t.Errorf("a refused document created a bucket: status %d", reply.Status)
 	}
 	u.unharmed()
 }

@@ -58,11 +58,11 @@ func TestAWSCLIControl(t *testing.T) {
 		}
 		run("", "tag-resource", "--account-id", root, "--resource-arn", arn, "--tags", "Key=a,Value=1", "Key=ü b,Value=2 +/")
 		if got := list(); !slices.Equal(got, []string{"a=1", "ü b=2 +/"}) {
-			t.Errorf("tags %q", got)
+			t.Errorf("unexpected tags %q", got)
 		}
 		run("", "untag-resource", "--account-id", root, "--resource-arn", arn, "--tag-keys", "a", "ü b")
 		if got := list(); len(got) != 0 {
-			t.Errorf("tags %q", got)
+			t.Errorf("unexpected tags %q", got)
 		}
 		run("AccessDenied", "list-tags-for-resource", "--account-id", account, "--resource-arn", arn)
 		run("NoSuchBucket", "list-tags-for-resource", "--account-id", root, "--resource-arn", arn+"-none")

@@ -188,7 +188,7 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 	}
 	q, key := link.Query(), ""
 	if key = q.Get("key"); link.Path != "/landed" || q.Get("from") != "form" || q.Get("bucket") != b || q.Get("etag") != `"`+hexMD5([]byte("what was chosen"))+`"` {
-		t.Errorf("the form led to %s", at)
+		t.Errorf("the form redirected to the unexpected address %s", at)
 	}
 	// HTML requires browsers to encode a quote in a file name as %22, and no server decodes it.
 	if key != "form/my %22phöto%22.txt" {
@@ -212,14 +212,14 @@ func browserForm(t *testing.T, s *harness.Server, page *chromium, c *s3.Client, 
 	got := send(5, "made.txt", map[string]string{"success_action_status": "201"})
 	for _, part := range []string{"<Bucket>" + b + "</Bucket>", "<Key>form/made.txt</Key>", "<Location>", "form%2Fmade.txt</Location>", strings.Trim(etag, `"`)} {
 		if got.Status != 201 || got.ETag != etag || !strings.Contains(got.Body, part) {
-			t.Errorf("201: %+v lacks %s", got, part)
+			t.Errorf("form with status 201: the response %+v lacks %s", got, part)
 		}
 	}
 	if got := send(5, "quiet.txt", nil); got.Status != 204 || got.Body != "" || got.ETag != etag {
-		t.Errorf("204: %+v", got)
+		t.Errorf("form upload: got %+v, want status 204, no body and the ETag", got)
 	}
 	if got := send(1001, "large.txt", nil); got.Status != 400 || !strings.Contains(got.Body, "<Code>EntityTooLarge</Code>") {
-		t.Errorf("too large: %+v", got)
+		t.Errorf("oversized form upload: unexpected response %+v", got)
 	}
 	absent(t, c, b, "form/large.txt")
 }

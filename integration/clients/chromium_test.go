@@ -153,7 +153,7 @@ func (c *chromium) try(script string, args, out any) string {
 	select {
 	case c.scripts <- "const args = " + string(given) + ";\n" + script:
 	case <-ctx.Done():
-		c.t.Fatal("the page does not ask for scripts: did it lead elsewhere?")
+		c.t.Fatal("the page does not poll for scripts: did it navigate elsewhere?")
 	}
 	select {
 	case v := <-c.results:

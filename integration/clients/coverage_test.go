@@ -44,7 +44,7 @@ func TestCoverage(t *testing.T) {
 
 	rows := regexp.MustCompile(`(?m)^\t\t\{name: "(\w+)".*\},$`).FindAllStringSubmatch(string(table), -1)
 	if len(rows) < 100 {
-		t.Fatalf("%d operations in the table", len(rows))
+		t.Fatalf("the table has an unexpected number of operations: %d", len(rows))
 	}
 	names := map[string]bool{}
 	for _, row := range rows {
@@ -52,7 +52,7 @@ func TestCoverage(t *testing.T) {
 		names[name] = true
 		if !strings.Contains(row[0], "handler:") {
 			if !strings.Contains(tests["TestUnimplementedOperationsSaySo"], name) {
-				t.Errorf("%s is not built, and TestUnimplementedOperationsSaySo does not ask for it", name)
+				t.Errorf("%s is not implemented, and TestUnimplementedOperationsSaySo does not call it", name)
 			}
 			continue
 		}

@@ -76,12 +76,12 @@ func TestLockedCheckpointsOutliveDeletion(t *testing.T) {
 		write("checkpoints/2", []byte("3 4 5"), until(time.Hour))
 		if time.Now().Before(*short) {
 			if n := drop(append(blocks, first)...); n != 0 && time.Now().Before(*short) {
-				t.Errorf("%d versions went before their time", n)
+				t.Errorf("%d versions were deleted before their locks expired", n)
 			}
 		}
 		time.Sleep(time.Until(*short) + 100*time.Millisecond)
 		if n := drop(append(blocks, first)...); n > 4 {
-			t.Errorf("%d versions went, 4 were to", n)
+			t.Errorf("%d versions were deleted, want 4", n)
 		}
 		for i, block := range blocks {
 			_, err := c.HeadObject(ctx, &s3.HeadObjectInput{Bucket: &b, Key: block.Key, VersionId: block.VersionId})

@@ -42,7 +42,7 @@ func TestGoSDKEncryption(t *testing.T) {
 		out := testutil.MustGet(c.GetObject(ctx, in))(t)
 		defer out.Body.Close()
 		if got := testutil.MustGet(io.ReadAll(out.Body))(t); !bytes.Equal(got, want) {
-			t.Errorf("%s reads otherwise: %d bytes", *in.Key, len(got))
+			t.Errorf("GetObject %s returned different content (%d bytes)", *in.Key, len(got))
 		}
 		return out
 	}
@@ -53,7 +53,7 @@ func TestGoSDKEncryption(t *testing.T) {
 			ServerSideEncryption: types.ServerSideEncryptionAes256, ChecksumAlgorithm: types.ChecksumAlgorithmSha256}))(t)
 		got := read(t, &s3.GetObjectInput{Bucket: &b, Key: &key}, data)
 		if put.ServerSideEncryption != "AES256" || got.ServerSideEncryption != "AES256" || put.SSEKMSKeyId != nil {
-			t.Errorf("put says %q, get %q", put.ServerSideEncryption, got.ServerSideEncryption)
+			t.Errorf("unexpected encryption: PutObject reports %q, GetObject %q", put.ServerSideEncryption, got.ServerSideEncryption)
 		}
 		if strings.Trim(*put.ETag, `"`) != hexMD5(data) {
 			t.Errorf("ETag %s is not the MD5", *put.ETag)
@@ -61,17 +61,17 @@ func TestGoSDKEncryption(t *testing.T) {
 		part := testutil.MustGet(c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key, Range: aws.String("bytes=65519-131050")}))(t)
 		defer part.Body.Close()
 		if got := testutil.MustGet(io.ReadAll(part.Body))(t); !bytes.Equal(got, data[65519:131051]) {
-			t.Error("the range reads otherwise")
+			t.Error("a range request returned different content")
 		}
 		cp := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("copy"), CopySource: aws.String(b + "/" + key)}))(t)
 		if cp.ServerSideEncryption != "" {
-			t.Errorf("the copy says %q", cp.ServerSideEncryption)
+			t.Errorf("CopyObject reports the unexpected encryption %q", cp.ServerSideEncryption)
 		}
 		// Copying an object onto itself is allowed here, because the encryption changes.
 		cp = testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: &key, CopySource: aws.String(b + "/" + key),
 			ServerSideEncryption: types.ServerSideEncryptionAwsKms}))(t)
 		if cp.ServerSideEncryption != "aws:kms" {
-			t.Errorf("the copy says %q", cp.ServerSideEncryption)
+			t.Errorf("CopyObject reports the unexpected encryption %q", cp.ServerSideEncryption)
 		}
 		read(t, &s3.GetObjectInput{Bucket: &b, Key: &key}, data)
 	})
@@ -95,11 +95,11 @@ func TestGoSDKEncryption(t *testing.T) {
 					bucket *bool
 				}{"put": {put.ServerSideEncryption, put.SSEKMSKeyId, put.BucketKeyEnabled}, "get": {got.ServerSideEncryption, got.SSEKMSKeyId, got.BucketKeyEnabled}} {
 					if o.method != method || aws.ToString(o.id) != made.ARN || aws.ToBool(o.bucket) != (method == "aws:kms") {
-						t.Errorf("%s says %s, %s, %t", what, o.method, aws.ToString(o.id), aws.ToBool(o.bucket))
+						t.Errorf("%s reports unexpected encryption: method %s, key %s, bucket key %t", what, o.method, aws.ToString(o.id), aws.ToBool(o.bucket))
 					}
 				}
 				if strings.Trim(*put.ETag, `"`) == hexMD5(data) {
-					t.Error("the ETag tells the MD5")
+					t.Error("the ETag reveals the MD5 of the plaintext")
 				}
 			}
 		}
@@ -119,11 +119,11 @@ func TestGoSDKEncryption(t *testing.T) {
 		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: &key, Body: bytes.NewReader(data),
 			SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}))(t)
 		if aws.ToString(put.SSECustomerAlgorithm) != "AES256" || aws.ToString(put.SSECustomerKeyMD5) != *sum || put.ServerSideEncryption != "" {
-			t.Errorf("put = %+v", put)
+			t.Errorf("unexpected result of PutObject: %+v", put)
 		}
 		got := read(t, &s3.GetObjectInput{Bucket: &b, Key: &key, SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum}, data)
 		if aws.ToString(got.SSECustomerKeyMD5) != *sum {
-			t.Errorf("get says %s", aws.ToString(got.SSECustomerKeyMD5))
+			t.Errorf("GetObject reports the unexpected key MD5 %s", aws.ToString(got.SSECustomerKeyMD5))
 		}
 		_, err := c.GetObject(ctx, &s3.GetObjectInput{Bucket: &b, Key: &key})
 		wantCode(t, err, "InvalidRequest", 400)
@@ -138,13 +138,13 @@ func TestGoSDKEncryption(t *testing.T) {
 		wantCode(t, err, "InvalidRequest", 400)
 		attributes.SSECustomerAlgorithm, attributes.SSECustomerKey, attributes.SSECustomerKeyMD5 = alg, k, sum
 		if out := testutil.MustGet(c.GetObjectAttributes(ctx, attributes))(t); *out.ObjectSize != int64(len(data)) {
-			t.Errorf("size %d", *out.ObjectSize)
+			t.Errorf("unexpected object size %d", *out.ObjectSize)
 		}
 		cp := testutil.MustGet(c.CopyObject(ctx, &s3.CopyObjectInput{Bucket: &b, Key: aws.String("customer2"), CopySource: aws.String(b + "/" + key),
 			CopySourceSSECustomerAlgorithm: alg, CopySourceSSECustomerKey: k, CopySourceSSECustomerKeyMD5: sum,
 			SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2}))(t)
 		if aws.ToString(cp.SSECustomerKeyMD5) != *sum2 {
-			t.Errorf("copy says %s", aws.ToString(cp.SSECustomerKeyMD5))
+			t.Errorf("CopyObject reports the unexpected key MD5 %s", aws.ToString(cp.SSECustomerKeyMD5))
 		}
 		read(t, &s3.GetObjectInput{Bucket: &b, Key: aws.String("customer2"), SSECustomerAlgorithm: alg, SSECustomerKey: k2, SSECustomerKeyMD5: sum2}, data)
 	})
@@ -186,17 +186,17 @@ func TestGoSDKEncryption(t *testing.T) {
 		got := testutil.MustGet(c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b}))(t)
 		rule := got.ServerSideEncryptionConfiguration.Rules[0]
 		if rule.ApplyServerSideEncryptionByDefault.SSEAlgorithm != "aws:kms" || !*rule.BucketKeyEnabled {
-			t.Errorf("rule = %+v", rule)
+			t.Errorf("unexpected encryption rule %+v", rule)
 		}
 		put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: bytes.NewReader(data)}))(t)
 		if put.ServerSideEncryption != "aws:kms" || !aws.ToBool(put.BucketKeyEnabled) {
-			t.Errorf("put says %s", put.ServerSideEncryption)
+			t.Errorf("PutObject reports the unexpected encryption %s", put.ServerSideEncryption)
 		}
 		read(t, &s3.GetObjectInput{Bucket: &b, Key: aws.String("k")}, data)
 		testutil.MustGet(c.DeleteBucketEncryption(ctx, &s3.DeleteBucketEncryptionInput{Bucket: &b}))(t)
 		put = testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k")}))(t)
 		if put.ServerSideEncryption != "" {
-			t.Errorf("put without default says %s", put.ServerSideEncryption)
+			t.Errorf("PutObject without default encryption reports the unexpected encryption %s", put.ServerSideEncryption)
 		}
 	})
 }
@@ -211,7 +211,7 @@ func TestEncryptionByDefault(t *testing.T) {
 	put := testutil.MustGet(c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("k"), Body: strings.NewReader("x")}))(t)
 	got := testutil.MustGet(c.GetBucketEncryption(ctx, &s3.GetBucketEncryptionInput{Bucket: &b}))(t)
 	if rule := got.ServerSideEncryptionConfiguration.Rules[0].ApplyServerSideEncryptionByDefault; put.ServerSideEncryption != "AES256" || rule.SSEAlgorithm != "AES256" {
-		t.Errorf("put says %s, bucket %s", put.ServerSideEncryption, rule.SSEAlgorithm)
+		t.Errorf("unexpected encryption: PutObject reports %s, the bucket %s", put.ServerSideEncryption, rule.SSEAlgorithm)
 	}
 	alg, k, sum := customerKey(7)
 	_, err := c.PutObject(ctx, &s3.PutObjectInput{Bucket: &b, Key: aws.String("c"), SSECustomerAlgorithm: alg, SSECustomerKey: k, SSECustomerKeyMD5: sum},
@@ -307,7 +307,7 @@ func TestEncryptedAtRest(t *testing.T) {
 			}
 			out := testutil.MustGet(c.GetObject(ctx, in))(t)
 			if got := readAll(t, out.Body); !bytes.HasPrefix(got, o.secret) {
-				t.Errorf("%s: %s reads otherwise", when, o.key)
+				t.Errorf("%s: GetObject %s returned different content", when, o.key)
 			}
 		}
 	}

@@ -162,7 +162,7 @@ func TestLifecycleIsLogged(t *testing.T) {
 			break
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("the rules did not end: %+v", l)
+			t.Fatalf("the lifecycle rules have not finished: %+v", l)
 		}
 	}
 	testutil.MustGet(struct{}{}, s.RestartAll(ctx))(t) // a server delivers its access logs when it stops
@@ -178,7 +178,7 @@ func TestLifecycleIsLogged(t *testing.T) {
 		}
 	}
 	if len(markers) != 1 {
-		t.Errorf("markers %q", markers)
+		t.Errorf("unexpected log records of delete markers: %q", markers)
 	}
 	for end, size := range markers { // each marker has one record of its creation and one of its deletion
 		want = append(want, end, strings.Replace(end, "S3.EXPIRE.OBJECT", "S3.CREATE.DELETEMARKER", 1))

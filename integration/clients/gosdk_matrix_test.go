@@ -169,7 +169,7 @@ func TestOperationsRefused(t *testing.T) {
 	client := reflect.TypeOf(c)
 	for i := range client.NumMethod() {
 		if name := client.Method(i).Name; slices.Contains(asked, name) == slices.Contains(notAsked, name) {
-			t.Errorf("%s is to be asked, or named in notAsked", name)
+			t.Errorf("%s must be in operations or in notAsked", name)
 		}
 	}
 
@@ -198,7 +198,7 @@ func TestOperationsRefused(t *testing.T) {
 	}
 	wantBytes(t, "k", get(t, c, b, "k"), []byte("as it was"))
 	if got := keys(t, c, b, ""); !slices.Equal(got, []string{"k"}) {
-		t.Errorf("keys %q", got)
+		t.Errorf("the bucket has the unexpected keys %q", got)
 	}
 	for _, in := range ops {
 		if set(in, "ExpectedBucketOwner", "999999999999") {
@@ -309,7 +309,7 @@ func TestUnavailableFeaturesAreReportedAsAbsent(t *testing.T) {
 			if name := nameOf(tc.in); name == "CreateSession" { // it is never allowed, so there is no permission to deny
 				continue
 			} else if code != "AccessDenied" || status != 403 {
-				t.Errorf("%s by another: %d %s", name, status, code)
+				t.Errorf("%s by another caller: got %d %s, want 403 AccessDenied", name, status, code)
 			}
 		}
 	}

@@ -200,7 +200,7 @@ func TestGoSDKObjects(t *testing.T) {
 				t.Errorf("DeleteObjects: %d deleted, %d errors", len(out.Deleted), len(out.Errors))
 			}
 			if left := keys(t, c, b, "many/"); len(left) != 0 {
-				t.Errorf("left: %q", left)
+				t.Errorf("unexpected keys are left: %q", left)
 			}
 			put(t, c, b, "quiet", []byte("x"))
 			out = testutil.MustGet(c.DeleteObjects(ctx, &s3.DeleteObjectsInput{Bucket: &b,

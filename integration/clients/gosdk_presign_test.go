@@ -136,7 +136,7 @@ func TestGoSDKVirtualHost(t *testing.T) {
 			wantBytes(t, key, get(t, c, b, key), []byte(key))
 		}
 		if got := keys(t, c, b, ""); len(got) != 4 {
-			t.Errorf("keys = %q", got)
+			t.Errorf("the bucket has the unexpected keys %q", got)
 		}
 		path := goClient(t, s)
 		wantBytes(t, "path style sees the same", get(t, path, b, "k"), []byte("k"))

@@ -75,6 +75,6 @@ func TestDocumentsAreVerified(t *testing.T) {
 		}
 	}
 	if asked < 5*23 {
-		t.Errorf("only %d were asked", asked)
+		t.Errorf("only %d operations were called", asked)
 	}
 }

@@ -99,10 +99,10 @@ func TestRegionSettingTakesEffect(t *testing.T) {
 				}
 			}
 			if a := signedFor(t, s, "north-1", "", &wire.Request{Method: "HEAD", Path: "/bucket/key"}); a.Status != 404 {
-				t.Errorf("what was refused is there: %d", a.Status)
+				t.Errorf("the refused request had an effect: status %d", a.Status)
 			}
 			if a := query(t, s, "ec2", "Action=DescribeRegions&Version=2016-11-15"); a.Status == 200 {
-				t.Errorf("EC2 took a signature for another region: %s", a.Body)
+				t.Errorf("EC2 accepted a signature for another region: %s", a.Body)
 			}
 		})
 	}
@@ -192,7 +192,7 @@ func TestRootAccountSettingTakesEffect(t *testing.T) {
 		t.Errorf("the bucket is not the account's: %v", err)
 	}
 	if own("210987654320") == nil {
-		t.Error("the bucket is another account's, too")
+		t.Error("the bucket also belongs to another account")
 	}
 	policy := `{"Version":"2012-10-17","Statement":{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::` + account + `:root"},"Action":"s3:GetObject","Resource":"arn:aws:s3:::` + bucket + `/*"}}`
 	testutil.MustGet(c.PutBucketPolicy(ctx, &s3.PutBucketPolicyInput{Bucket: &bucket, Policy: &policy}))(t)

@@ -81,7 +81,7 @@ output "n" { value = terraform_data.it.output }
 			if time.Now().After(deadline) {
 				_ = first.Process.Kill()
 				_ = first.Wait()
-				t.Fatalf("apply did not come to the resource:\n%s", output.String())
+				t.Fatalf("apply did not reach the resource:\n%s", output.String())
 			}
 			time.Sleep(50 * time.Millisecond)
 		}

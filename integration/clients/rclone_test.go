@@ -84,7 +84,7 @@ func rcloneTrees(t *testing.T, tool, provider string) {
 			t.Errorf("size: %s", out)
 		}
 		if got := rclone("cat", remote+"/tree/ünïcode + %20 name"); got != string(harness.Bytes(100, 100)) {
-			t.Error("cat gives other bytes")
+			t.Error("cat returned different content")
 		}
 		rclone("purge", remote)
 		if out := rclone("lsd", "au:"); strings.Contains(out, strings.TrimPrefix(remote, "au:")) {

@@ -51,7 +51,7 @@ func TestDamageOfOneDeviceIsRepaired(t *testing.T) {
 			t.Errorf("%s: a second scrub still finds damage: %+v", what, again)
 		}
 		if copies := int64(3 * blobObjects(l)); again.Copies < copies {
-			t.Errorf("%s: %d copies after repair, want at least %d", what, again.Copies, copies)
+			t.Errorf("%s: %d replicas after repair, want at least %d", what, again.Copies, copies)
 		}
 		total, _, err := s.SumMetric("aureole_repair_repaired_copies_total")
 		if err != nil {
@@ -120,7 +120,7 @@ func TestDamageOfOneDeviceIsRepaired(t *testing.T) {
 		t.Fatal(err)
 	}
 	if copies := int64(3 * blobObjects(l)); again.Copies < copies || again.Corrupt+again.Unreadable+again.Unrepairable != 0 {
-		t.Errorf("after two of three devices lost everything: %+v, want %d good copies", again, copies)
+		t.Errorf("after two of three devices lost everything: %+v, want %d good replicas", again, copies)
 	}
 }
 

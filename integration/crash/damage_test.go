@@ -102,7 +102,7 @@ func TestDamageOfTheOnlyDeviceIsNeverServed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if found.Unrepairable == 0 || found.Repaired != 0 {
-		t.Errorf("scrub says %+v, want copies that cannot be repaired", found)
+		t.Errorf("scrub says %+v, want replicas that cannot be repaired", found)
 	}
 	for _, name := range []string{"aureole_device_corrupt_total", "aureole_repair_lost_copies"} {
 		if n, _, err := s.SumMetric(name); err != nil || n == 0 {

@@ -54,7 +54,7 @@ func TestKillKeepsNotifications(t *testing.T) {
 	}
 	if !put(targetOf(s), "notification=", "", `<NotificationConfiguration><QueueConfiguration><Id>q</Id><Queue>arn:aureole:webhook:::hook</Queue>`+
 		`<Event>s3:ObjectCreated:*</Event></QueueConfiguration></NotificationConfiguration>`) {
-		t.Fatal("the bucket takes no notifications")
+		t.Fatal("the bucket refused the notification configuration")
 	}
 	var acknowledged []string
 	for round := range rounds {
@@ -92,7 +92,7 @@ func TestKillKeepsNotifications(t *testing.T) {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("%d of %d objects were never told of", missing, len(acknowledged))
+			t.Fatalf("%d of %d objects got no notification", missing, len(acknowledged))
 		}
 	}
 }

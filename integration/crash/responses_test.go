@@ -189,7 +189,7 @@ func within(t *testing.T, limit time.Duration, what string, ok func() (bool, any
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Errorf("not so: %s: %v", what, seen)
+			t.Errorf("timed out waiting until %s; last value: %v", what, seen)
 			return
 		}
 	}
@@ -262,7 +262,7 @@ func TestReadersOutliveTheirObject(t *testing.T) {
 		t.Fatal(err)
 	}
 	if after := segments(t, s.Data[0]); slices.Equal(after, before) {
-		t.Errorf("no segment went away: %s", after)
+		t.Errorf("no segment was removed: %s", after)
 	}
 	finish("compacted meanwhile", conn, resp, head)
 
@@ -274,7 +274,7 @@ func TestReadersOutliveTheirObject(t *testing.T) {
 		}
 	}
 	if n := blobsOf(t, s); n != 1 {
-		t.Errorf("%d blobs while an object is being read that was deleted", n)
+		t.Errorf("unexpected number of blobs while a deleted object is being read: %d", n)
 	}
 	finish("deleted meanwhile", conn, resp, head)
 	collected(t, s, 0)

@@ -137,13 +137,13 @@ func (c *script) expect(result []string, want string) (ok bool) {
 }
 
 // call returns the result as lines of the form .Outer.Member=value.
-func (c *script) call(sender, action string, members []string) ([]string, error) {
-	if sender == "admin" {
+func (c *script) call(caller, action string, members []string) ([]string, error) {
+	if caller == "admin" {
 		return c.admin(strings.Fields(c.expand("admin " + action + " " + strings.Join(members, " "))))
 	}
-	key, secret, token := c.vars[sender+"_key"], c.vars[sender+"_secret"], c.vars[sender+"_token"]
+	key, secret, token := c.vars[caller+"_key"], c.vars[caller+"_secret"], c.vars[caller+"_token"]
 	cfg := aws.Config{Region: c.server.Region, BaseEndpoint: &c.server.Endpoint, RetryMaxAttempts: 1, HTTPClient: http.DefaultClient}
-	if sender != "anonymous" {
+	if caller != "anonymous" {
 		cfg.Credentials = credentials.NewStaticCredentialsProvider(key, secret, token)
 	}
 	var client any

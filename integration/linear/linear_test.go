@@ -100,7 +100,7 @@ func check(t *testing.T, history []porcupine.Operation) {
 	}
 	t.Logf("%d operations: %v", len(history), counts)
 	if counts["PUT done"] == 0 || counts["PUT failed"] == 0 {
-		t.Errorf("the history is too dull to prove anything")
+		t.Errorf("the history has too little variety to prove anything")
 	}
 	result, info := porcupine.CheckOperationsVerbose(model(), history, 90*time.Second)
 	if result == porcupine.Ok {

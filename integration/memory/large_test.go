@@ -131,7 +131,7 @@ func TestSlowUploadsUseBoundedMemory(t *testing.T) {
 	}
 	for i := range clients {
 		if got := do(t, c, &wire.Request{Method: "GET", Path: fmt.Sprintf("/%s/%d", bucket, i)}, 200); !bytes.Equal(got.Body, body) {
-			t.Errorf("upload %d has other bytes", i)
+			t.Errorf("upload %d was read back with different content", i)
 		}
 	}
 	if r, err := s.Scrub(); err != nil || r.Corrupt+r.Unreadable > 0 || r.Copies < clients {

@@ -140,7 +140,7 @@ func TestShutdownFinishesRequestsInProgress(t *testing.T) {
 	acked.Range(func(key, _ any) bool {
 		count++
 		if got := do(t, c, &wire.Request{Method: "GET", Path: key.(string)}, 200); !bytes.Equal(got.Body, body) {
-			t.Errorf("%s has other bytes", key)
+			t.Errorf("%s was read back with different content", key)
 		}
 		return true
 	})
