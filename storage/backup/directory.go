@@ -86,7 +86,7 @@ func readBack(f *os.File, want []byte) error {
 	for off := 0; off < len(want); {
 		n, err := f.ReadAt(buf, int64(off))
 		if n == 0 || !bytes.Equal(buf[:n], want[off:min(off+n, len(want))]) {
-			return errors.Join(errors.New("the device returns other bytes than were written"), err)
+			return errors.Join(errors.New("the data read back differs from the data written"), err)
 		}
 		off += n
 	}

@@ -10,7 +10,7 @@ import (
 // The keys of the index, by their first byte:
 //
 //	b partition(4) id(16)  -> place of a committed blob
-//	q segment(4) page(4)   -> quarantined copy
+//	q segment(4) page(4)   -> quarantined replica
 //	s segment(4)           -> segmentRecord
 //	t segment(4) page(4)   -> tomb, without a value: a region after the watermark that was deleted, so that a scan treats it as dead
 //	m                      -> exists if the index is complete

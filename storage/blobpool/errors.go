@@ -12,7 +12,7 @@ var (
 	// ErrNotFound means that no device has the blob. All devices that may have it were asked.
 	ErrNotFound = errors.New("blobpool: not found")
 	// ErrCorrupt means that all replicas of the blob are damaged.
-	ErrCorrupt = errors.New("blobpool: no good copy left")
+	ErrCorrupt = errors.New("blobpool: no good replica left")
 	// ErrUnavailable means that too few devices are available to write a majority of the replicas, or to know that a blob
 	// does not exist.
 	ErrUnavailable = errors.New("blobpool: too few devices available")

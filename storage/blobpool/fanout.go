@@ -155,7 +155,7 @@ func (f *fanout) flush() error {
 		}
 	}
 	if left < f.w.quorum {
-		return fmt.Errorf("blobpool: write %s: %w: %d copies of %d needed", f.w.ref.ID, ErrUnavailable, left, f.w.quorum)
+		return fmt.Errorf("blobpool: write %s: %w: %d replicas of %d needed", f.w.ref.ID, ErrUnavailable, left, f.w.quorum)
 	}
 	return nil
 }

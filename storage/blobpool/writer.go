@@ -177,7 +177,7 @@ func (w *Writer) failure(ctx context.Context, n int, errs []error) error {
 	if n >= w.quorum {
 		errs = append(errs, errors.New("all replicas are on one node"))
 	}
-	return fmt.Errorf("%w: %d copies of %d needed: %w", class, n, w.quorum, errors.Join(errs...))
+	return fmt.Errorf("%w: %d replicas of %d needed: %w", class, n, w.quorum, errors.Join(errs...))
 }
 
 // Ref returns the reference to the blob.

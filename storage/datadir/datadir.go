@@ -6,7 +6,7 @@
 //	DATA/LOCK           locked by the process that uses the directory
 //	DATA/store/         the transactional store (Pebble)
 //	DATA/store-log/     its replicated logs, on a node of a cluster
-//	DATA/original       tells the directory of a member from its copies
+//	DATA/original       distinguishes the directory of a node from its copies
 //	DATA/blobs/         the device of this directory
 //	DATA/aureole-device.json  which device that is; other data directories have only this file and blobs/
 //	DATA/node.key       encrypts stored secrets (mode 0600)

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrUnrepairable means that a replica is damaged and no other device has a good one. The replica is kept.
-var ErrUnrepairable = errors.New("repair: no good copy to repair from")
+var ErrUnrepairable = errors.New("repair: no good replica to repair from")
 
 func damageOf(ref blobref.Ref, id blobref.DeviceID, err error) blobpool.Damage {
 	return blobpool.Damage{Ref: ref, Device: id, Err: err}
@@ -64,7 +64,7 @@ func (r *Repairer) repairDamage(ctx context.Context, d blobpool.Damage) (bool, e
 		}
 		if again != nil {
 			r.giveUp(key)
-			return changed, fmt.Errorf("repair: the new copy of %s on device %d: %w", d.Ref.ID, d.Device, again)
+			return changed, fmt.Errorf("repair: the new replica of %s on device %d: %w", d.Ref.ID, d.Device, again)
 		}
 		r.counters.Repaired.Add(1)
 	}

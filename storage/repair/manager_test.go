@@ -308,7 +308,7 @@ func TestReplicatorKeepsTheReplicaOnASecondNode(t *testing.T) {
 	}
 	for _, ref := range refs {
 		if on := mc.replicas(ref); !slices.Contains(on, far) {
-			t.Fatalf("a blob is only on the devices %v of one machine", on)
+			t.Fatalf("a blob is only on the devices %v of one node", on)
 		}
 	}
 }

@@ -54,13 +54,13 @@ func TestWriteNeedsTwoNodes(t *testing.T) {
 		testutil.MustGet(writers[i].Write([]byte{1}))(t)
 	}
 	if err := writers[0].Commit(t.Context()); err != nil {
-		t.Errorf("commit with both machines: %v", err)
+		t.Errorf("commit with both nodes: %v", err)
 	}
 	far.Close()
 	if err := writers[1].Commit(t.Context()); !errors.Is(err, blobpool.ErrUnavailable) {
-		t.Errorf("commit on one machine: %v, want ErrUnavailable", err)
+		t.Errorf("commit on one node: %v, want ErrUnavailable", err)
 	}
 	if _, err := pool.Open(t.Context(), blobref.Ref{ID: blobref.NewID()}); !errors.Is(err, blobpool.ErrUnavailable) {
-		t.Errorf("a blob that the lost machine may have: %v, want ErrUnavailable", err)
+		t.Errorf("a blob that the lost node may have: %v, want ErrUnavailable", err)
 	}
 }

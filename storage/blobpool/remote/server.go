@@ -63,7 +63,7 @@ func (s *server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		defer release()
 	}
 	if !blobpool.IsLocal(dev) {
-		return nil, fmt.Errorf("device %d is not open on its member", id)
+		return nil, fmt.Errorf("device %d is not open on its node", id)
 	}
 	switch op {
 	case opWrite:
