@@ -3,11 +3,27 @@ package ec2api
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
+	"testing"
 	"time"
 
 	"github.com/aureole-cloud/aureole/integration/testutil"
 	"github.com/aureole-cloud/aureole/integration/wire"
 )
+
+func TestRetentionRuleWithEmptyTagKeyIsRefused(t *testing.T) {
+	s := startTest(t, "--host-prefix", ownPrefix("b"))
+	r := &wire.Request{Method: "POST", Host: s.Host, Path: "/rules", NoHash: true, Body: []byte(`{
+		"ResourceType": "EBS_SNAPSHOT", "ResourceTags": [{"ResourceTagKey": ""}],
+		"RetentionPeriod": {"RetentionPeriodValue": 1, "RetentionPeriodUnit": "DAYS"}}`)}
+	r.Set("Content-Type", "application/json")
+	signer := wire.Signer{Access: s.AccessKey, Secret: s.SecretKey, Region: s.Region, Service: "rbin"}
+	signer.SignV4(r, time.Now())
+	reply := testutil.MustGet(wire.Target{Endpoint: s.Endpoint}.Send(r))(t)
+	if reply.Status != 400 || !strings.Contains(string(reply.Body), "resourceTagKey") {
+		t.Errorf("CreateRule with an empty tag key: got %d %s, want 400 about resourceTagKey", reply.Status, reply.Body)
+	}
+}
 
 // recycleBin leaves a volume, a snapshot and an image in the owner's Recycle Bin, and no rule.
 func (f *fixture) recycleBin() {

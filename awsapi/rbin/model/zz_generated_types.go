@@ -110,7 +110,7 @@ type LockRuleResponse struct {
 
 // ResourceTag is the structure of that name in the API model.
 type ResourceTag struct {
-	ResourceTagKey   *string `json:"ResourceTagKey,omitzero" check:"required,max=128"`
+	ResourceTagKey   *string `json:"ResourceTagKey,omitzero" check:"required,min=1,max=128"`
 	ResourceTagValue *string `json:"ResourceTagValue,omitzero" check:"max=256"`
 }
 
