@@ -77,7 +77,7 @@ deaths: setup ## 100 deaths of simulated hosts under guests that write; see docs
 	sh integration/hosts/mutants.sh
 
 damage: ## damage the files of a store and of a data directory at thousands of places: every loss must be reported
-	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamage$$' ./storage/kv/local -damage.places 200
+	$(GO) test -tags system,long -timeout 2h -v -run 'TestDamageNeverLosesRowsSilently' ./storage/kv/local -damage.places 200
 	$(GO) test -tags system,long -timeout 4h -v -run 'TestDamagedDirectory$$' ./cmd/internal/server -damage.cases $(DAMAGES) -damage.seed $$(date +%s)
 
 terraform: setup ## Terraform's provider of AWS against S3 and EC2, with real guests too; fetched from its registry, or from the mirror of TF_CLI_CONFIG_FILE

@@ -21,7 +21,7 @@ mutant 'a follower reads without asking' $r/read.go 's/if g.current() {/if true 
 mutant 'a write leaves leases in force' $r/lease.go 's/if none {/if none || true {/' $r 'TestWriteWaitsForReadLeases'
 mutant 'a new leader ignores old leases' $r/lease.go 's/l.elected); d > 0/l.elected); d > time.Hour/' $r 'TestWriteWaitsForReadLeases'
 mutant 'a leader alone prolongs its lease' $r/lease.go 's,voters\[len(voters)/2\],voters[0],' $r TestLeaderAlone
-mutant 'a renewed lease is not taken back' $r/read.go 's/p, lease, _ = l.point(follower)/p, _, _ = l.point(""); lease = l.lease()/' $r TestLeasesAre
+mutant 'a renewed lease is not taken back' $r/read.go 's/p, lease, _ = l.point(follower)/p, _, _ = l.point(""); lease = l.leaderLease()/' $r TestLeasesAre
 mutant 'an unknown outcome is retried' $r/commit.go 's/|| errors.Is(err, peer.ErrUnreachable)/|| err != nil/' $r TestFaults "$long"
 mutant 'the log is cut before the state is synced' $r/snapshot.go 's/err, l.st.cfg.State.Sync()/err/' $r TestFaults "$long"
 mutant 'the log is not synced' storage/kv/local/commit.go 's/ApplyNoSyncWait(pb, pebble.Sync)/Apply(pb, pebble.NoSync)/' $r TestFaults "$long"
@@ -43,5 +43,5 @@ mutant 'a listing is not current' storage/cluster/store.go 's/return s.current()
 mutant 'bodies are not synced' storage/blob/group.go 's/s.grow.file.SyncData()/error(nil)/' integration/cluster TestFaults '-faults.power -faults.rounds 12'
 mutant 'a clock that was set back prolongs a lease' $r/lease.go 's/wall-monotonic > clockStep/false/' integration/cluster TestFaults \
 	'-faults.more -faults.only ^suspended.and -faults.reads 20 -faults.pause 1ms'
-mutant 'a lost commit of a compute-only node is sent again' storage/kv/remote/store.go 's/err != nil && !refused/false \&\& !refused/' storage/kv/remote TestLostServer
+mutant 'a lost commit of a compute-only node is sent again' storage/kv/remote/store.go 's/err != nil && !refused/false \&\& !refused/' storage/kv/remote TestLostServerRepeatsNoCommitAndEndsViews
 exit $missed

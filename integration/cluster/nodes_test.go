@@ -106,10 +106,10 @@ func TestJoinIsRefused(t *testing.T) {
 	wantError(t, used.serve("--join", token), "holds the data of a server")
 	testutil.Must(t, used.Start())
 	used.check(7)
-	wantError(t, b.serve("--join", token[:40]), "no whole token")
+	wantError(t, b.serve("--join", token[:40]), "the token is incomplete")
 	wantError(t, b.serve("--join", a.cli("cluster", "token", "--valid", "1ns")), "has expired")
 	wantError(t, b.serve("--join", token, "--region", "eu-west-1"), "--region us-east-1")
-	wantError(t, b.serve("--join", token, "--cluster-address", "127.0.0.1:9002"), "cannot reach this machine")
+	wantError(t, b.serve("--join", token, "--cluster-address", "127.0.0.1:9002"), "cannot reach this node")
 	if out := a.cli("cluster", "status"); !strings.Contains(out, "alone") {
 		t.Fatalf("after refusals only: %s", out)
 	}

@@ -13,8 +13,9 @@ import (
 // methodServers tells a compute-only node the addresses of the nodes that have the store.
 const methodServers peer.Method = 14
 
-// A compute-only member is in no Raft group. It talks to the members that have the store, and to other compute-only members
-// only when there is work. Its own store has only a copy of the roster, by which it finds the others after a restart.
+// A compute-only node is in no Raft group. It talks to the nodes that have the store, and to other compute-only nodes
+// only when there is work. Its own store holds only a copy of the roster, with which it finds the other nodes after a
+// restart.
 
 func (n *Node) startRemote(seeds []string) {
 	r := remote.Open(remote.Config{Node: n.Node, Shards: n.store.Shards(), Timeout: n.timeout()})
@@ -26,8 +27,8 @@ func (n *Node) startRemote(seeds []string) {
 	n.Handle(methodServers, n.serveServers)
 }
 
-// Up reports whether a member answers. Of other compute-only members, which it does not ping, such a member knows that from
-// its server.
+// Up reports whether a node responds. Compute-only nodes do not ping each other, so they learn each other's state from
+// the node that serves them the store.
 func (n *Node) Up(id string) bool {
 	if r := n.store.remote.Load(); r != nil && id != n.ID() && r.Silent(id) {
 		if m := n.Roster().Find(id); m != nil && m.ComputeOnly {
@@ -37,13 +38,14 @@ func (n *Node) Up(id string) bool {
 	return n.Node.Up(id)
 }
 
-// servers is the part of a roster that a compute-only member needs to read the rest.
+// servers is the part of a roster that a compute-only node needs to read the rest.
 type servers struct {
 	Revision kv.Index   `json:"revision"`
 	Nodes    []NodeInfo `json:"members"`
 }
 
-// TellServers tells a compute-only member who has the store. All members that it knows may have been replaced, or have moved.
+// TellServers tells a compute-only node which nodes have the store, because all nodes that it knows may have been
+// replaced, or have moved.
 func (n *Node) TellServers(ctx context.Context, id string) error {
 	n.refreshing.Lock()
 	request, _ := json.Marshal(servers{n.revision, n.Roster().Storing()}) // cannot fail
@@ -93,7 +95,7 @@ func (n *Node) copyRoster(ctx context.Context) error {
 	n.refreshing.Unlock()
 	keep := func(r *Roster) error { r.Nodes, r.Version = latest.Nodes, latest.Version; return nil }
 	if err := ChangeRoster(ctx, n.store.Store, keep); err != nil {
-		n.cfg.Logger.Warn("the list of members cannot be stored here", "err", err) // a host must go on with a full disk
+		n.cfg.Logger.Warn("cannot store the roster on this node", "err", err) // a host must keep running with a full disk
 	}
 	return nil
 }
@@ -105,7 +107,7 @@ func (r *Roster) storingIDs() (ids []string) {
 	return ids
 }
 
-// pings returns how closely a member watches the others.
+// pings returns how closely a node watches the others.
 func (r *Roster) pings(self NodeInfo) map[string]peer.Pings {
 	by := make(map[string]peer.Pings)
 	for _, m := range r.Current() {

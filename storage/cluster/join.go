@@ -26,10 +26,10 @@ const (
 // errBadName is recognized by its text when a node of an older version returns it, so the text must not change.
 var errBadName = fmt.Errorf("%w: the id or the name of the machine is empty or too long", ErrRefused)
 
-// Token is what a machine needs to join.
+// Token is what a new node needs to join.
 type Token struct {
-	Addresses []string // of members
-	Authority []byte   // public key by which it recognizes them
+	Addresses []string // of nodes
+	Authority []byte   // public key by which the new node recognizes the cluster
 	secret    []byte
 }
 
@@ -37,7 +37,7 @@ type Token struct {
 type invitation struct {
 	Hash    string    `json:"hash"`
 	Expires time.Time `json:"expires"`
-	UsedBy  string    `json:"usedBy,omitempty"` // that machine may ask again, because it may have missed the answer
+	UsedBy  string    `json:"usedBy,omitempty"` // that node may ask again, because it may have missed the response
 }
 
 func hashOf(secret []byte) string { return fmt.Sprintf("%x", sha256.Sum256(secret)) }
@@ -49,12 +49,12 @@ func ParseToken(text string) (Token, error) {
 	d := peer.Decoder{Rest: data, Err: err}
 	t := Token{Authority: d.Bytes(), secret: d.Bytes(), Addresses: strings.Fields(string(d.Bytes()))}
 	if !ok || d.Err != nil || len(t.Addresses) == 0 {
-		return Token{}, errors.New("this is no whole token; \"aureole cluster token\" on a member prints one")
+		return Token{}, errors.New("the token is incomplete; \"aureole cluster token\" on a node of the cluster prints a new one")
 	}
 	return t, nil
 }
 
-// Invite returns a token that admits one machine within a time.
+// Invite returns a token that admits one node within the duration valid.
 func (n *Node) Invite(ctx context.Context, valid time.Duration) (string, error) {
 	n.Handle(peer.Join, n.serveJoin)
 	secret := make([]byte, 24)
@@ -85,7 +85,8 @@ type joinRequest struct {
 
 	Version kv.Version `json:"version,omitempty"` // of the program; missing in requests of kv.FirstVersion
 
-	// ComputeOnly stands for Node, so that a version that would give the machine a replica refuses it.
+	// ComputeOnly is sent instead of Node, so that an older version, which would give the node a replica, refuses the
+	// request.
 	ComputeOnly *NodeInfo `json:"computeOnly,omitempty"`
 }
 
@@ -97,14 +98,14 @@ func (a joinRequest) encode() []byte {
 	return request
 }
 
-// Admission is what a new member must store before it starts.
+// Admission is what a new node must store before it starts.
 type Admission struct {
 	Secret []byte            `json:"secret"`
 	Files  map[string][]byte `json:"files"`
 	Seeds  map[string]string `json:"seeds"`
 }
 
-// Join asks the members of a token to admit this machine, which must be listening at its address.
+// Join asks the nodes named in a token to admit this node, which must be listening at its address.
 func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admission, failure error) {
 	request := joinRequest{Secret: t.secret, Node: self, Region: region, Version: kv.ProgramVersion}.encode()
 	for _, address := range t.Addresses {
@@ -116,7 +117,7 @@ func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admissi
 			return a, err
 		}
 		if self.ComputeOnly && errors.Is(err, peer.RemoteError(errBadName.Error())) {
-			err = fmt.Errorf("%w; a member of a version without compute-only members says so too: upgrade it", err)
+			err = fmt.Errorf("%w; a node that is too old for compute-only nodes returns the same error: upgrade that node", err)
 		}
 		if !errors.Is(failure, err) {
 			failure = errors.Join(failure, err)
@@ -125,7 +126,8 @@ func Join(ctx context.Context, t Token, self NodeInfo, region string) (a Admissi
 	return a, failure
 }
 
-// announce tells the others if this member has a new address. Until they know it, no leader can reach it.
+// announce tells the other nodes if this node has a new address. Until they know the address, no leader can reach this
+// node.
 func (n *Node) announce(ctx context.Context) {
 	r := n.Roster()
 	if m := r.Find(n.ID()); m == nil || m.Address == n.cfg.Self.Address {
@@ -155,7 +157,8 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if c.NodeID() == m.ID {
 		return nil, ChangeRoster(ctx, n.store, func(r *Roster) error { return r.put(*m) })
 	}
-	// Try it on a copy first: a machine that is refused must not turn a single server into a cluster.
+	// Try the change on a copy of the roster first: a node that is refused must not turn a single server into a
+	// cluster.
 	r, err := ReadRoster(ctx, n.store)
 	if err == nil {
 		err = n.admit(r, &a)
@@ -165,7 +168,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	}
 	probe, err := (&net.Dialer{Timeout: 5 * time.Second}).DialContext(ctx, "tcp", m.Address)
 	if err != nil {
-		return nil, fmt.Errorf("%w: the cluster cannot reach this machine; check --cluster-address and the firewall: %w", ErrRefused, err)
+		return nil, fmt.Errorf("%w: the cluster cannot reach this node; check --cluster-address and the firewall: %w", ErrRefused, err)
 	}
 	if err := errors.Join(probe.Close(), n.found()); err != nil {
 		return nil, err
@@ -173,7 +176,7 @@ func (n *Node) serveJoin(ctx context.Context, c *peer.Conn, request []byte) ([]b
 	if err := ChangeRoster(ctx, n.store, func(r *Roster) error { return n.admit(r, &a) }); err != nil {
 		return nil, err
 	}
-	n.cfg.Logger.Info("member admitted", "member", m.ID, "address", m.Address)
+	n.cfg.Logger.Info("node admitted", "node", m.ID, "address", m.Address)
 	response := Admission{Secret: n.cfg.Secret, Files: n.cfg.Files, Seeds: make(map[string]string)}
 	for _, m := range r.Storing() {
 		response.Seeds[m.ID] = m.Address
@@ -185,9 +188,9 @@ func (n *Node) admit(r *Roster, a *joinRequest) error {
 	at := slices.IndexFunc(r.Invitations, func(i invitation) bool { return i.Hash == hashOf(a.Secret) && time.Now().Before(i.Expires) })
 	switch have := r.Find(a.Node.ID); {
 	case at < 0:
-		return fmt.Errorf("%w: the token has expired or is not known; make a new one", ErrRefused)
+		return fmt.Errorf("%w: the token has expired or is not known; create a new one", ErrRefused)
 	case r.Invitations[at].UsedBy != "" && r.Invitations[at].UsedBy != a.Node.ID, have != nil && have.State != Joining:
-		return fmt.Errorf("%w: the token was used already; make one for each machine", ErrRefused)
+		return fmt.Errorf("%w: the token was used already; create one for each node", ErrRefused)
 	case a.Region != n.cfg.Region:
 		return fmt.Errorf("%w: the cluster is another region; start with --region %s", ErrRefused, n.cfg.Region)
 	case max(a.Version, kv.FirstVersion) < r.Version:

@@ -25,7 +25,7 @@ type Config struct {
 	Self     NodeInfo
 	Region   string
 	Secret   []byte            // of the cluster
-	Files    map[string][]byte // further secrets that new members get
+	Files    map[string][]byte // further secrets that new nodes get
 	Listener net.Listener
 	Election time.Duration // see replicated.Config
 	Copied   bool          // see replicated.Config; Resume records it in the log
@@ -33,11 +33,11 @@ type Config struct {
 
 	// OpenLog opens the store for the logs. If empty is set, it removes an existing one first.
 	OpenLog func(empty bool) (*local.Store, error)
-	// Founded records durably that this server is a member from now on.
+	// Founded records durably that this server is a node of a cluster from now on.
 	Founded func() error
 }
 
-// Node is a server that listens for other members. It is safe for concurrent use.
+// Node is a server that listens for other nodes. It is safe for concurrent use.
 type Node struct {
 	*peer.Node
 	cfg    Config
@@ -53,8 +53,8 @@ type Node struct {
 	tasks  sync.WaitGroup
 }
 
-// Listen returns a node. A server that is alone founds a cluster when the first machine joins; one that is a member already
-// must call Resume. The caller must call Close before it closes the store.
+// Listen returns a node. A server that is alone founds a cluster when the first other node joins; a server that already
+// belongs to a cluster must call Resume. The caller must call Close before it closes the store.
 func Listen(store *Store, cfg Config) (*Node, error) {
 	p, err := peer.New(peer.Config{ID: cfg.Self.ID, Secret: cfg.Secret, Listener: cfg.Listener, Timeout: 4 * cfg.Election, Logger: cfg.Logger})
 	if err != nil {
@@ -71,9 +71,9 @@ func newNode(store *Store, cfg Config, p *peer.Node) *Node {
 	return n
 }
 
-// Resume takes part in the cluster, and waits until all shards can be read. seeds are the addresses of members by their
-// ids, for as long as this one has not got the roster. If the cluster has a version that this program does not
-// know, the error is ErrNewerVersion.
+// Resume rejoins the cluster, and waits until all shards can be read. seeds are the addresses of nodes by their ids,
+// and are used until this node has the roster. If the cluster has a version that this program does not know, the error
+// is ErrNewerVersion.
 func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) {
 	defer func() { err = cmp.Or(n.store.checkVersion(), err) }()
 	n.store.setCoordinator(false)
@@ -97,13 +97,13 @@ func (n *Node) Resume(ctx context.Context, seeds map[string]string) (err error) 
 		case ctx.Err() != nil || !errors.Is(err, kv.ErrUnavailable):
 			return errors.Join(ctx.Err(), err)
 		case time.Since(told) > 10*time.Second:
-			n.cfg.Logger.Warn("waiting for the other members", "err", err)
+			n.cfg.Logger.Warn("waiting for the other nodes", "err", err)
 			told = time.Now()
 		}
 	}
 }
 
-// Check returns nil if this member can read all shards now. It takes less than a second.
+// Check returns nil if this node can read all shards now. It takes less than a second.
 func (n *Node) Check(ctx context.Context) error {
 	if n.Removed() {
 		return peer.ErrRemoved
@@ -126,7 +126,7 @@ func (n *Node) Check(ctx context.Context) error {
 	return nil
 }
 
-// Activate records that this member has started. From then on it may vote.
+// Activate records that this node has started. From then on it may vote.
 func (n *Node) Activate(ctx context.Context) error {
 	defer n.Refresh()
 	return ChangeRoster(ctx, n.store, func(r *Roster) error {
@@ -137,7 +137,7 @@ func (n *Node) Activate(ctx context.Context) error {
 	})
 }
 
-// found makes a server that is alone a cluster of one. Commits wait meanwhile.
+// found turns a server that is alone into a cluster of one node. Commits wait meanwhile.
 func (n *Node) found() (err error) {
 	n.store.switching.Lock()
 	defer n.store.switching.Unlock()
@@ -156,10 +156,10 @@ func (n *Node) found() (err error) {
 		err = n.start()
 	}
 	if err != nil {
-		n.store.Fail(err) // the next start may be that of a member, so nothing must be committed without the log
+		n.store.Fail(err) // the server may restart as a node of a cluster, so no commit may bypass the log
 		return err
 	}
-	n.cfg.Logger.Info("this server is now the first member of a cluster")
+	n.cfg.Logger.Info("this server is now the first node of a cluster")
 	return nil
 }
 
@@ -191,7 +191,8 @@ func (n *Node) start() error {
 // Roster returns the roster as of the last Refresh. It must not be modified.
 func (n *Node) Roster() *Roster { return n.roster.Load() }
 
-// Refresh adopts the roster in this member's own state, which needs no majority. It is also done several times a second.
+// Refresh adopts the roster in this node's own state, which needs no majority. Refresh also runs several times a
+// second.
 func (n *Node) Refresh() {
 	if n.cfg.Self.ComputeOnly { // see followRoster
 		return
@@ -205,7 +206,7 @@ func (n *Node) Refresh() {
 	if err != nil || n.store.Alone() {
 		return
 	}
-	// After a crash the log is replayed only once there is a leader, and electing one takes these addresses.
+	// After a crash the log is replayed only once there is a leader, and an election needs these addresses.
 	if n.store.Sync() != nil {
 		return
 	}
@@ -233,7 +234,7 @@ func (n *Node) adopt(r *Roster) {
 	n.roster.Store(r)
 }
 
-// Close passes the lead on and leaves the other members.
+// Close transfers leadership and disconnects from the other nodes.
 func (n *Node) Close() error {
 	if e := n.store.Engine(); e != nil {
 		e.Resign(n.life)

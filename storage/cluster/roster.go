@@ -15,37 +15,37 @@ import (
 
 const (
 	rosterRow = "cluster.roster"
-	// computeRow has the compute-only members, and is written only together with rosterRow. A version that does not know them
-	// would give them replicas if it saw them.
+	// computeRow has the compute-only nodes, and is written only together with rosterRow. An older version would give
+	// those nodes replicas if it saw them in rosterRow.
 	computeRow = "cluster.compute"
 	// versionRow has the version of the cluster, and is also written only together with rosterRow.
 	versionRow = "cluster.version"
 
-	// MaxStoringNodes is the most members with a replica of the store that a cluster may have.
+	// MaxStoringNodes is the maximum number of nodes with a replica of the store.
 	MaxStoringNodes = 32
-	// MaxComputeOnly is the most members without one.
+	// MaxComputeOnly is the maximum number of nodes without a replica.
 	MaxComputeOnly = 200
 )
 
-// ErrRefused means that a change of the members is not possible. Nothing was changed.
+// ErrRefused means that a change of the roster is not possible. Nothing was changed.
 var ErrRefused = errors.New("refused")
 
-// State is the state of a member.
+// State is the state of a node.
 type State string
 
 // The states.
 const (
 	Joining  State = "joining" // admitted, but it has not finished its first start
 	Active   State = "active"
-	Draining State = "draining" // answers requests, but is to have no vote and no blobs
+	Draining State = "draining" // serves requests, but is giving up its votes and blobs
 	Removed  State = "removed"
 )
 
-// NodeInfo is a server of the cluster.
+// NodeInfo describes a node of the cluster.
 type NodeInfo struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
-	Address string `json:"address"` // host:port for other members
+	Address string `json:"address"` // host:port for other nodes
 	Zone    string `json:"zone,omitempty"`
 	Host    bool   `json:"host,omitempty"` // it runs instances
 	State   State  `json:"state"`
@@ -53,8 +53,8 @@ type NodeInfo struct {
 	ComputeOnly bool `json:"computeOnly,omitempty"` // it has no replica of the store and no device
 }
 
-// Roster is the list of members, in the order in which they have joined; compute-only ones come last. It is in the control
-// shard, and it is the plan that the leaders of all shards work towards.
+// Roster is the list of nodes, in the order in which they joined; compute-only nodes come last. The roster is stored in
+// the control shard, and is the desired configuration that the leaders of all shards work towards.
 type Roster struct {
 	Nodes       []NodeInfo   `json:"members"`
 	Invitations []invitation `json:"invitations,omitempty"`
@@ -63,22 +63,22 @@ type Roster struct {
 	Version kv.Version `json:"-"`
 }
 
-// Current returns the members that were not removed.
+// Current returns the nodes that were not removed.
 func (r *Roster) Current() []NodeInfo {
 	return slices.DeleteFunc(slices.Clone(r.Nodes), func(m NodeInfo) bool { return m.State == Removed })
 }
 
-// Storing returns the current members that have a replica of the store.
+// Storing returns the current nodes that have a replica of the store.
 func (r *Roster) Storing() []NodeInfo {
 	return slices.DeleteFunc(r.Current(), func(m NodeInfo) bool { return m.ComputeOnly })
 }
 
-// ComputeOnly returns the other current members.
+// ComputeOnly returns the current nodes that have no replica of the store.
 func (r *Roster) ComputeOnly() []NodeInfo {
 	return slices.DeleteFunc(r.Current(), func(m NodeInfo) bool { return !m.ComputeOnly })
 }
 
-// Find returns the current member with an id, a name or an address; nil if there is none.
+// Find returns the current node with an id, a name or an address; nil if there is none.
 func (r *Roster) Find(what string) *NodeInfo {
 	for i, m := range r.Nodes {
 		if m.State != Removed && (m.ID == what || m.Name == what || m.Address == what) {
@@ -88,7 +88,7 @@ func (r *Roster) Find(what string) *NodeInfo {
 	return nil
 }
 
-// Voters returns the ids of the members that are to vote for a shard.
+// Voters returns the ids of the nodes that are to vote for a shard.
 func (r *Roster) Voters(s kv.Shard) []string { return replicated.Voters(r.roles(), s) }
 
 func (r *Roster) roles() (all []replicated.NodeInfo) {
@@ -109,23 +109,23 @@ func (r *Roster) roles() (all []replicated.NodeInfo) {
 	return all
 }
 
-// put adds a member under a name that is free, or updates what a member says about itself.
+// put adds a node under a name that is free, or updates what a node says about itself.
 func (r *Roster) put(m NodeInfo) error {
 	if other := r.Find(m.Address); other != nil && other.ID != m.ID {
-		return fmt.Errorf("%w: member %s has the address %s; if that one is lost, remove it first", ErrRefused, other.Name, m.Address)
+		return fmt.Errorf("%w: node %s has the address %s; if that node is lost, remove it first", ErrRefused, other.Name, m.Address)
 	}
 	if have := r.Find(m.ID); have != nil {
 		if have.ComputeOnly != m.ComputeOnly {
-			return fmt.Errorf("%w: this machine was admitted with another role; remove it, and join with an empty folder", ErrRefused)
+			return fmt.Errorf("%w: this node was admitted with another role; remove it, and join with an empty directory", ErrRefused)
 		}
 		have.Address, have.Host = m.Address, m.Host
 		return nil
 	}
 	if slices.ContainsFunc(r.Nodes, func(o NodeInfo) bool { return o.ID == m.ID }) {
-		return fmt.Errorf("%w: this member was removed; join again with an empty folder", ErrRefused)
+		return fmt.Errorf("%w: this node was removed; join again with an empty directory", ErrRefused)
 	}
 	if !m.ComputeOnly && len(r.Storing()) >= MaxStoringNodes || m.ComputeOnly && len(r.ComputeOnly()) >= MaxComputeOnly {
-		return fmt.Errorf("%w: a cluster has at most %d members that store data, and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxComputeOnly)
+		return fmt.Errorf("%w: a cluster has at most %d nodes that store data, and %d that are compute-only", ErrRefused, MaxStoringNodes, MaxComputeOnly)
 	}
 	for name, n := m.Name, 2; r.Find(m.Name) != nil; n++ {
 		m.Name = fmt.Sprint(name, "-", n)
@@ -160,7 +160,7 @@ func readRoster(ctx context.Context, store kv.Store) (*Roster, kv.Index, error) 
 		err = errors.Join(read(rosterRow, r), read(computeRow, &compute), read(versionRow, &r.Version), v.Close())
 	}
 	if err != nil {
-		return nil, 0, fmt.Errorf("cluster: read the members: %w", err)
+		return nil, 0, fmt.Errorf("cluster: read the roster: %w", err)
 	}
 	r.Nodes = append(r.Nodes, compute...)
 	return r, revision, nil

@@ -1,18 +1,20 @@
-// Package cluster makes a server a member of a cluster: it keeps the list of members, admits new ones, and switches the store
-// from the local engine to the replicated one while it serves. A compute-only member uses the replicas of the others.
+// Package cluster makes a server a node of a cluster: it keeps the list of nodes (the roster), admits new nodes, and
+// switches the store from the local engine to the replicated engine while the server runs. A compute-only node uses the
+// replicas of the other nodes.
 //
 // # Guarantees
 //
-//   - Until a second machine joins, a [Store] is the local engine: no log, no listener, no goroutine.
-//   - The switch keeps all rows, revisions, views and watches. A crash during it leaves a single machine or a cluster of one.
-//   - A token admits one machine, until it expires. Only its hash is stored.
-//   - After [Store.CatchUp], the caches of this member include all that was acknowledged by any member.
+//   - Until a second node joins, a [Store] is the local engine: no log, no listener, no goroutine.
+//   - The switch keeps all rows, revisions, views and watches. A crash during the switch leaves a single server or a
+//     cluster of one node.
+//   - A token admits one node, until the token expires. Only its hash is stored.
+//   - After [Store.CatchUp], the caches of this node include all that was acknowledged by any node.
 //   - [Store.Version] is never above the version of a node, and never falls. A program that does not know the version
 //     neither starts, joins nor commits. Programs of kv.FirstVersion do not check: they are only kept from joining.
 //
 // # Dependencies
 //
-// The package knows no folders, devices or protocols of AWS.
+// The package knows nothing about directories, devices or the protocols of AWS.
 package cluster
 
 import (
@@ -30,13 +32,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Store is the store of a server, alone or in a cluster. The methods that it does not define are about this machine's state.
+// Store is the store of a server, alone or in a cluster. The methods that it gets from the embedded local store concern
+// only this node's state.
 type Store struct {
 	*local.Store
 
 	switching sync.RWMutex // commits to the local engine hold a read lock
 	engine    atomic.Pointer[replicated.Store]
-	remote    atomic.Pointer[remote.Store] // instead of engine on a compute-only member
+	remote    atomic.Pointer[remote.Store] // instead of engine on a compute-only node
 
 	program kv.Version   // kv.ProgramVersion, except in tests
 	version atomic.Int64 // of the cluster, as far as this node knows
@@ -58,7 +61,7 @@ func NewStore(state *local.Store) *Store {
 	return s
 }
 
-// Engine returns the replicated engine; nil while the server is alone, and on a compute-only member.
+// Engine returns the replicated engine; nil while the server is alone, and on a compute-only node.
 func (s *Store) Engine() *replicated.Store { return s.engine.Load() }
 
 // current returns the engine that is in use.
@@ -119,7 +122,7 @@ func (s *Store) latest(ctx context.Context, shard kv.Shard) (kv.Index, error) {
 	return s.Index(shard), err
 }
 
-// Err returns nil while this machine's part of the store works.
+// Err returns nil while this node's part of the store works.
 func (s *Store) Err() error {
 	if err := s.checkVersion(); err != nil {
 		return fmt.Errorf("%w: %w", kv.ErrFailed, err)
@@ -141,8 +144,8 @@ func (s *Store) Track(sub *kv.Subscription, on bool) {
 	s.caches.Store(&all)
 }
 
-// CatchUp returns once the caches include every commit of the control shard before the call. A request begins with it, so
-// that a key that was deleted through another member is refused here.
+// CatchUp returns once the caches include every commit of the control shard before the call. Every request begins with
+// CatchUp, so that an access key that was deleted through another node is refused here.
 func (s *Store) CatchUp(ctx context.Context) error {
 	if s.Alone() {
 		return nil
@@ -154,7 +157,7 @@ func (s *Store) CatchUp(ctx context.Context) error {
 	for _, sub := range *s.caches.Load() {
 		for pause := 50 * time.Microsecond; sub.Applied() < index; pause += pause / 2 {
 			if pause > 3*time.Second || !peer.Sleep(ctx, pause) {
-				return fmt.Errorf("%w: a cache of this member is behind", kv.ErrUnavailable)
+				return fmt.Errorf("%w: a cache of this node is behind", kv.ErrUnavailable)
 			}
 		}
 	}

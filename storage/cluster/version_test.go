@@ -28,7 +28,7 @@ type testCluster struct {
 func (c *testCluster) check(what string, err error) {
 	c.t.Helper()
 	if err != nil {
-		c.t.Fatalf("%s: %v", what, err)
+		c.t.Fatalf("%s failed: %v", what, err)
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 // ErrMalformed says that a key does not have the shape that the decoder was asked for.
 var ErrMalformed = errors.New("keys: malformed key")
 
-// Decoder reads a key back, element by element, in the order in which it was appended. The first failure
-// sticks: later calls return zero values and [Decoder.Err] tells it, so one check at the end is enough.
+// Decoder reads a key element by element, in the order in which the elements were appended. After the first error,
+// later calls return zero values and [Decoder.Err] returns that error, so one check at the end is enough.
 //
 //	d := keys.Decode(key)
 //	bucket, name, version := d.Uint64(), d.String(), d.Uint64Desc()
@@ -35,7 +35,7 @@ func (d *Decoder) End() error {
 	return d.err
 }
 
-// Rest returns what was not read yet, and reads it: a trailing element without an end mark.
+// Rest consumes and returns the unread bytes, which are a trailing element without an end mark.
 func (d *Decoder) Rest() []byte {
 	rest := d.rest
 	d.rest = nil

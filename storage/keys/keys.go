@@ -21,7 +21,7 @@
 //
 // # What it may not know
 //
-// Nothing about records: which tuple means what is decided by the owner of the key space.
+// The package knows nothing about records: the owner of a key space decides what its tuples mean.
 package keys
 
 import (

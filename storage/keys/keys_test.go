@@ -51,7 +51,7 @@ func compare(x, y tuple) int {
 
 func equal(x, y tuple) bool { return compare(x, y) == 0 }
 
-// randTuple draws from few distinct values, the awkward ones above all, so that pairs often share a prefix.
+// randTuple draws from few distinct values, mostly edge cases, so that pairs often share a prefix.
 func randTuple(r *rand.Rand) tuple {
 	str := func() string {
 		b := make([]byte, r.IntN(4))
@@ -121,7 +121,7 @@ func TestPrefixEnd(t *testing.T) {
 	}
 }
 
-func TestMalformed(t *testing.T) {
+func TestMalformedKeysAreRejected(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		key  string
@@ -144,7 +144,7 @@ func TestMalformed(t *testing.T) {
 	}
 }
 
-func TestNoAllocation(t *testing.T) {
+func TestCodingDoesNotAllocate(t *testing.T) {
 	buf := make([]byte, 0, 256)
 	key := keys.AppendString(nil, "photos/2026/summer.jpg")
 	if n := testing.AllocsPerRun(100, func() {
@@ -173,7 +173,7 @@ func FuzzOrder(f *testing.F) {
 	})
 }
 
-// FuzzDecode feeds any bytes: no panic, and what decodes encodes back to the same bytes.
+// FuzzDecode decodes arbitrary bytes. The decoder must not panic, and a key that decodes must encode to the same bytes.
 func FuzzDecode(f *testing.F) {
 	f.Add(tuple{name: "a\x00b", blob: []byte{0}}.encode())
 	f.Add([]byte{0, 0, 0})

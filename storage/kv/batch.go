@@ -131,7 +131,7 @@ func (b *Batch) Add(key []byte, delta int64) {
 	b.op(Op{Kind: OpAdd, Key: key, Delta: delta})
 }
 
-// Grow makes room for n more conditions and n more operations.
+// Grow reserves capacity for n more conditions and n more operations.
 func (b *Batch) Grow(n int) { b.Conds, b.Ops = slices.Grow(b.Conds, n), slices.Grow(b.Ops, n) }
 
 // Reset makes the batch empty for reuse. It must not be called if Commit has returned ErrUnknownOutcome.

@@ -23,7 +23,7 @@ func TestCounterCoding(t *testing.T) {
 	}
 }
 
-func TestAddsSumUp(t *testing.T) {
+func TestAdditionsToOneKeyAreCombined(t *testing.T) {
 	var b kv.Batch
 	b.Add([]byte("a"), 2)
 	b.Add([]byte("b"), 1)
@@ -40,7 +40,7 @@ func TestAddsSumUp(t *testing.T) {
 func TestConditionErrorIsConditionFailed(t *testing.T) {
 	err := fmt.Errorf("put: %w", &kv.ConditionError{Cond: 2, Kind: kv.CondAtMost, Key: []byte("quota")})
 	if !errors.Is(err, kv.ErrConditionFailed) || !strings.Contains(err.Error(), "quota") {
-		t.Errorf("got %v", err)
+		t.Errorf("the condition error is %v, want an ErrConditionFailed that names the key quota", err)
 	}
 	if errors.Is(err, kv.ErrNotFound) {
 		t.Error("a failed condition is also something else")

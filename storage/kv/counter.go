@@ -13,7 +13,8 @@ func EncodeCounter(v int64) []byte {
 	return binary.BigEndian.AppendUint64(make([]byte, 0, CounterLen), uint64(v))
 }
 
-// DecodeCounter decodes a counter. One that does not exist has the value zero; the caller must handle ErrNotFound.
+// DecodeCounter decodes a counter. A counter that does not exist has the value zero; the caller must handle
+// ErrNotFound.
 func DecodeCounter(data []byte) (int64, error) {
 	if len(data) != CounterLen {
 		return 0, fmt.Errorf("%w: a counter of %d bytes", ErrInvalid, len(data))

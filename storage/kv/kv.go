@@ -70,8 +70,8 @@ var (
 	// ErrFailed means that the device has failed and the store refuses all commits. Nothing was changed. Durable data can
 	// still be read, except for keys of commits with an unknown outcome. The process must be restarted.
 	ErrFailed = errors.New("kv: store failed")
-	// ErrUnavailable means that too few members of a cluster have answered in time. Nothing was changed.
-	ErrUnavailable = errors.New("kv: no majority of the members answers")
+	// ErrUnavailable means that too few nodes of a cluster have responded in time. Nothing was changed.
+	ErrUnavailable = errors.New("kv: no majority of the nodes responds")
 	// ErrClosed means that the store was closed.
 	ErrClosed = errors.New("kv: closed")
 )

@@ -12,7 +12,7 @@ type Shared interface {
 	Coordinates(ctx context.Context) bool
 	// Version returns the version of the cluster. See Reached.
 	Version() Version
-	// Track adds or removes a cache that must be current before this process answers a request.
+	// Track adds or removes a cache that must be current before this process serves a request.
 	Track(s *Subscription, on bool)
 }
 
@@ -22,9 +22,9 @@ func Alone(s Store) bool {
 	return !ok || shared.Alone()
 }
 
-// Coordinate is for background work that one process does for all. Until ctx is done, it calls work whenever this process
-// becomes that one, and cancels it when it no longer is. Two processes may overlap for a moment, so commits still need their
-// conditions.
+// Coordinate is for background work that one process, the coordinator, does for all. Until ctx is done, Coordinate
+// calls work whenever this process becomes the coordinator, and cancels work when the process no longer is. Two
+// coordinators may overlap for a moment, so commits still need their conditions.
 func Coordinate(ctx context.Context, s Store, work func(context.Context)) {
 	if shared, ok := s.(Shared); ok {
 		shared.Coordinate(ctx, work)
@@ -33,7 +33,7 @@ func Coordinate(ctx context.Context, s Store, work func(context.Context)) {
 	work(ctx)
 }
 
-// Coordinates reports whether a majority takes this process for the coordinator now.
+// Coordinates reports whether a majority accepts this process as the coordinator now.
 func Coordinates(ctx context.Context, s Store) bool {
 	shared, ok := s.(Shared)
 	return !ok || shared.Coordinates(ctx)

@@ -37,13 +37,13 @@ func markerValue(names []string, marker string) (value string) {
 	return value
 }
 
-// checker compares a folder with its mark.
+// checker compares a directory with its mark.
 type checker struct {
 	fs  vfs.FS
 	dir string
 	log *slog.Logger
 
-	exists  bool // the folder has a store
+	exists  bool // the directory has a store
 	version *Version
 	logs    []fileMark     // damaged or missing
 	tables  []*DamageError // missing or truncated
@@ -55,7 +55,7 @@ func (c *checker) damage(name string, offset int64, format string, args ...any) 
 	return &DamageError{Path: c.path(name), Offset: offset, Reason: fmt.Sprintf(format, args...)}
 }
 
-// check checks the folder and returns the mark to continue with.
+// check checks the directory and returns the mark to continue with.
 func (c *checker) check() (mark, error) {
 	names, err := c.fs.List(c.dir)
 	if err != nil {
@@ -69,7 +69,7 @@ func (c *checker) check() (mark, error) {
 		c.log.Warn("the mark of what is durable cannot be read, it is made again", "file", c.path(MarkFile))
 	}
 	if m == nil {
-		m = new(mark) // the folder is new, or has a store from before marks existed
+		m = new(mark) // the directory is new, or has a store from before marks existed
 	}
 	if markerValue(names, manifestMarker) == "" {
 		if !m.Complete && !hasData(c, names) {
@@ -97,7 +97,7 @@ func (c *checker) check() (mark, error) {
 	return *m, err
 }
 
-// hasData reports whether a folder without a marker has files that only a complete store can have.
+// hasData reports whether a directory without a marker has files that only a complete store can have.
 func hasData(c *checker, names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool {
 		if strings.HasSuffix(name, ".sst") {

@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MakeDir creates dir and missing parents, and syncs the folders in which it has created an entry.
+// MakeDir creates dir and missing parents, and syncs the directories in which it has created an entry.
 func MakeDir(fsys vfs.FS, dir string) error {
 	var grown []string
 	for d := dir; ; {
@@ -40,9 +40,10 @@ func MakeDir(fsys vfs.FS, dir string) error {
 	return nil
 }
 
-// SyncFiles syncs the logs, the manifests and the folder before Pebble reads them. If the process was killed, they may
-// have records that are in the page cache, but not on the device. Pebble would return these at once, and would delete files
-// that are obsolete only according to a manifest that was not synced. A power failure could still undo both.
+// SyncFiles syncs the logs, the manifests and the directory before Pebble reads them. If the process was killed, they
+// may have records that are in the page cache, but not on the device. Pebble would return these at once, and would
+// delete files that are obsolete only according to a manifest that was not synced. A power failure could still undo
+// both.
 func SyncFiles(fsys vfs.FS, dir string) error {
 	names, err := fsys.List(dir)
 	if err != nil {

@@ -26,7 +26,7 @@ func TestLogSeldomGrows(t *testing.T) {
 			_, werr := f.Write(bytes.Repeat([]byte{letter}, size))
 			info, err := disk.Stat(name)
 			if werr != nil || err != nil {
-				t.Fatal(werr, err)
+				t.Fatalf("Write returned %v and Stat returned %v, want no errors", werr, err)
 			}
 			if info.Size() > length {
 				length, grown = info.Size(), grown+1

@@ -123,7 +123,7 @@ func kindOf(base string) fileKind {
 	return otherFile
 }
 
-// kind returns the kind of a file. Files in other folders, such as those of a checkpoint, are always otherFile.
+// kind returns the kind of a file. Files in other directories, such as those of a checkpoint, are always otherFile.
 func (g *Guard) kind(name string) fileKind {
 	if g.PathDir(name) != g.dir {
 		return otherFile

@@ -117,7 +117,7 @@ func TestFailedGuardChangesNothing(t *testing.T) {
 		}
 		slices.Sort(names)
 		if want := []string{"1.log", "2.sst", "MANIFEST-3"}; !slices.Equal(names, want) {
-			t.Errorf("the folder holds %q, want %q", names, want)
+			t.Errorf("the directory holds %q, want %q", names, want)
 		}
 		for name := range files {
 			if got := content(t, disk, name); got != "before" {
@@ -168,8 +168,8 @@ func (s scriptedFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, erro
 	return s.file, err
 }
 
-// TestFullLogIsWrittenOn checks that a write to the log that failed on a full device continues at the right position later.
-func TestFullLogIsWrittenOn(t *testing.T) {
+// TestLogWriteResumesAfterAFullDisk checks that a write to the log that failed on a full device continues at the right position later.
+func TestLogWriteResumesAfterAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := scriptedFS{vfs.NewMem(), &scripted{writes: []error{syscall.ENOSPC, syscall.ENOSPC}}}
 		g := NewGuard(disk, "", slog.New(slog.DiscardHandler))
@@ -179,7 +179,7 @@ func TestFullLogIsWrittenOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		if n, err := f.Write([]byte("0123456789")); n != 10 || err != nil {
-			t.Fatal(n, err)
+			t.Fatalf("Write returned %d, %v; want 10 bytes and no error", n, err)
 		}
 		if got := content(t, disk.MemFS, "1.log"); got != "0123456789" {
 			t.Errorf("the log holds %q", got)

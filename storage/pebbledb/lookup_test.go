@@ -46,12 +46,12 @@ func TestGetFilteredAgreesWithGet(t *testing.T) {
 		check(fmt.Sprint(i), "")
 	}
 	if spared := db.Metrics().Filter.Hits; spared < 450 {
-		t.Errorf("the filter has answered for %d of 500 absent keys", spared)
+		t.Errorf("the filter has ruled out %d of 500 absent keys", spared)
 	}
 }
 
 // A table that cannot be read is an error for its keys, but not for those that were written again.
-func TestFilteredWithABadTable(t *testing.T) {
+func TestGetFilteredFailsOnlyForKeysOfABadTable(t *testing.T) {
 	disk := &errorfs.Toggle{Injector: errorfs.ErrInjected.If(errorfs.Reads)}
 	db, err := pebble.Open("db", &pebble.Options{FS: errorfs.Wrap(vfs.NewMem(), disk)})
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// MarkFile is the name of the mark in the folder of the store. Pebble ignores it.
+// MarkFile is the name of the mark in the directory of the store. Pebble ignores it.
 const MarkFile = "DURABLE"
 
 // The file has three pages. The first two are written alternately, so that one of them is intact after an interrupted write.
@@ -34,7 +34,7 @@ type fileMark struct {
 // mark is the content of a page.
 type mark struct {
 	Sequence  uint64     `json:"sequence"`
-	Complete  bool       `json:"complete"`         // Pebble has opened the folder at least once
+	Complete  bool       `json:"complete"`         // Pebble has opened the directory at least once
 	Format    string     `json:"format,omitempty"` // Pebble's format version, as in the marker
 	Manifests []fileMark `json:"manifests,omitempty"`
 	Logs      []fileMark `json:"logs,omitempty"`

@@ -22,7 +22,7 @@ type MarkOptions struct {
 	Logger *slog.Logger // nil discards all messages
 }
 
-// MarkedFS is the file system with which Pebble must open the folder.
+// MarkedFS is the file system with which Pebble must open the directory.
 type MarkedFS struct {
 	vfs.FS
 	dir  string
@@ -33,8 +33,9 @@ type MarkedFS struct {
 	exists bool
 }
 
-// OpenMarked checks the folder and returns the file system for pebble.Open. The caller must hold the lock of the folder, and must
-// have synced its logs and manifests. It must call Opened after pebble.Open, and Close after it has closed the store.
+// OpenMarked checks the directory and returns the file system for pebble.Open. The caller must hold the lock of the
+// directory, and must have synced its logs and manifests. It must call Opened after pebble.Open, and Close after it has
+// closed the store.
 func OpenMarked(fsys vfs.FS, dir string, o MarkOptions) (*MarkedFS, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
@@ -52,7 +53,7 @@ func OpenMarked(fsys vfs.FS, dir string, o MarkOptions) (*MarkedFS, error) {
 	return &MarkedFS{FS: fsys, dir: dir, copy: o.Copy, log: o.Logger, mark: k, exists: c.exists}, nil
 }
 
-// Opened records that Pebble has opened the folder. If the folder is empty later, this is damage.
+// Opened records that Pebble has opened the directory. If the directory is empty later, this is damage.
 func (f *MarkedFS) Opened() error {
 	names, err := f.List(f.dir)
 	if err != nil {
@@ -65,7 +66,7 @@ func (f *MarkedFS) Opened() error {
 	return f.mark.change(true, func(m *mark) { m.Complete, m.Format = true, format })
 }
 
-// Exists reports whether the folder had a store when OpenMarked was called.
+// Exists reports whether the directory had a store when OpenMarked was called.
 func (f *MarkedFS) Exists() bool { return f.exists }
 
 // Durable describes which part of the logs was durable at some time.
@@ -80,8 +81,8 @@ func (f *MarkedFS) Durable() (Durable, error) {
 	return Durable{m.Logs}, err
 }
 
-// CheckManifest returns an error if the current manifest has lost synced data. Pebble itself reads it only at the start and
-// to copy the folder.
+// CheckManifest returns an error if the current manifest has lost synced data. Pebble itself reads it only at the start
+// and to copy the directory.
 func (f *MarkedFS) CheckManifest() error {
 	m, _, err := readMark(f.FS, f.PathJoin(f.dir, MarkFile))
 	if err != nil || m == nil || len(m.Manifests) == 0 {
@@ -96,8 +97,8 @@ func (f *MarkedFS) CheckManifest() error {
 	return nil
 }
 
-// CheckCopy compares a copy of the folder with what was durable before it was made. This is necessary because Pebble does
-// not verify the logs that it copies.
+// CheckCopy compares a copy of the directory with what was durable before it was made. This is necessary because Pebble
+// does not verify the logs that it copies.
 func (f *MarkedFS) CheckCopy(dir string, before Durable) error {
 	c := checker{fs: f.FS, dir: dir, log: f.log}
 	names, err := f.List(dir)
@@ -117,7 +118,7 @@ func (f *MarkedFS) Close() error { return f.mark.file.Close() }
 // Unwrap implements vfs.FS.
 func (f *MarkedFS) Unwrap() vfs.FS { return f.FS }
 
-// number returns the number of a manifest or log. ok is false for other files and for those in other folders.
+// number returns the number of a manifest or log. ok is false for other files and for those in other directories.
 func (f *MarkedFS) number(name string) (n uint64, manifest, ok bool) {
 	if f.PathDir(name) != f.dir {
 		return 0, false, false

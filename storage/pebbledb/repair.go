@@ -26,9 +26,9 @@ type Report struct {
 	Version  *Version       // nil if the manifest could not be decoded
 }
 
-// Repair repairs what can be repaired without loss: markers, the manifest, and single flipped bits in logs. If a log has lost
-// data, it reports what is lost. Only if accept is set, it rewrites the log without that data. Damaged files are kept as
-// "damaged.NAME". The caller must hold the lock of the folder.
+// Repair repairs what can be repaired without loss: markers, the manifest, and single flipped bits in logs. If a log
+// has lost data, it reports what is lost. Only if accept is set, it rewrites the log without that data. Damaged files
+// are kept as "damaged.NAME". The caller must hold the lock of the directory.
 func Repair(fsys vfs.FS, dir string, accept bool, log *slog.Logger) (*Report, error) {
 	c := checker{fs: fsys, dir: fsys.PathDir(fsys.PathJoin(dir, "x")), log: log}
 	m, err := c.check()

@@ -23,8 +23,8 @@ const (
 	MaxFrame = 64 << 20
 
 	recordLen = 16 << 10  // of TLS
-	corkLen   = 256 << 10 // of the records that one system call sends
-	aheadLen  = 256 << 10 // and that one reads
+	corkLen   = 256 << 10 // bytes of TLS records that one system call sends
+	aheadLen  = 256 << 10 // bytes that one system call reads
 )
 
 // Conn is a connection during one call. It must not be used by several goroutines at once.
@@ -32,7 +32,7 @@ type Conn struct {
 	raw      corked
 	tls      *tls.Conn
 	buffers  *sync.Pool
-	link     *link // nil at the end that answers
+	link     *link // nil at the serving end
 	nodeID   string
 	limit    int
 	header   [headerLen]byte
@@ -43,12 +43,12 @@ type Conn struct {
 	idleSince time.Time // guarded by link.mu
 }
 
-// corked is below TLS, and gives the records of a large frame few system calls.
+// corked is the connection below TLS. It sends and receives the TLS records of a large frame with few system calls.
 type corked struct {
 	net.Conn
 	pending []byte // gathers what is written, unless it is nil
 
-	ahead  *frameBuffer // takes what is read, unless it is nil
+	ahead  *frameBuffer // buffers what is read, unless it is nil
 	unread []byte       // in ahead
 }
 
@@ -96,7 +96,7 @@ func newConn(raw net.Conn, buffers *sync.Pool, side func(net.Conn, *tls.Config) 
 	return c
 }
 
-// NodeID returns the id of the other end; "" if it is no member.
+// NodeID returns the id of the other end; "" if that end is not a node of the cluster.
 func (c *Conn) NodeID() string { return c.nodeID }
 
 func (c *Conn) bind(ctx context.Context) {
@@ -108,7 +108,7 @@ func (c *Conn) broken(err error) error {
 		return c.ctx.Err()
 	}
 	if c.link != nil {
-		c.link.closeIdle(0) // the member may have been restarted, and then the others are broken too
+		c.link.closeIdle(0) // the node may have restarted, and then the idle connections are broken too
 	}
 	if err == io.EOF {
 		err = io.ErrUnexpectedEOF
@@ -123,7 +123,8 @@ func (c *Conn) buffer() *frameBuffer {
 	return &frameBuffer{sealed: []byte{}}
 }
 
-// ResponseBuffer returns empty memory for a handler's answer of up to n bytes. It is reused when the answer has been sent.
+// ResponseBuffer returns an empty buffer for a handler's response of up to n bytes. The buffer is reused when the
+// response has been sent.
 func (c *Conn) ResponseBuffer(n int) Message {
 	if c.response == nil {
 		c.response = c.buffer()
@@ -207,7 +208,7 @@ func (c *Conn) Finish() ([]byte, error) {
 // Release ends a call whose last frame was received.
 func (c *Conn) Release() { c.end(true) }
 
-// Close breaks a call off.
+// Close aborts a call.
 func (c *Conn) Close() { c.end(false) }
 
 func (c *Conn) end(reuse bool) {

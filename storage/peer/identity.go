@@ -16,9 +16,9 @@ import (
 // protocol names the version of frames and messages. TLS refuses a connection whose ends have none in common.
 const protocol = "aureole/1"
 
-// identity is the certificate of a member. The key of the authority is derived from the secret of the cluster, so a member
-// makes a new certificate at each start, and there is nothing to store or renew. Times are not checked, so a wrong clock
-// cuts nobody off.
+// identity is the certificate of a node. The key of the authority is derived from the secret of the cluster, so a node
+// creates a new certificate at each start, and there is nothing to store or renew. Validity periods are not checked, so
+// a wrong clock cuts no node off.
 type identity struct {
 	authority    ed25519.PublicKey
 	certificates []tls.Certificate
@@ -42,13 +42,13 @@ func newIdentity(id string, secret []byte) (*identity, error) {
 	return &identity{authority.Public().(ed25519.PublicKey), []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: private}}}, nil
 }
 
-// verify returns an error unless the authority has signed c for the member id. "" stands for any member.
+// verify returns an error unless the authority has signed c for the node id. "" stands for any node.
 func (i *identity) verify(c *x509.Certificate, id string) error {
 	if len(i.authority) != ed25519.PublicKeySize || !ed25519.Verify(i.authority, c.RawTBSCertificate, c.Signature) {
 		return errors.New("its certificate is not of this cluster")
 	}
 	if id != "" && c.Subject.CommonName != id {
-		return fmt.Errorf("member %s answers there", c.Subject.CommonName)
+		return fmt.Errorf("node %s responds at that address", c.Subject.CommonName)
 	}
 	return nil
 }
@@ -65,7 +65,7 @@ func (i *identity) server() *tls.Config {
 	c.ClientAuth = tls.RequestClientCert
 	c.VerifyConnection = func(s tls.ConnectionState) error {
 		if len(s.PeerCertificates) == 0 {
-			return nil // it may only ask to join
+			return nil // a client without a certificate may only ask to join
 		}
 		return i.verify(s.PeerCertificates[0], "")
 	}

@@ -13,26 +13,28 @@ import (
 )
 
 const (
-	// maxIdle is the number of unused connections that are kept per member.
+	// maxIdle is the number of unused connections that are kept per node.
 	maxIdle = 128
-	// idleTimeout is how long an unused connection is kept. Each takes a goroutine and buffers at the other end.
+	// idleTimeout is how long an unused connection is kept. Each connection takes a goroutine and buffers at the other
+	// end.
 	idleTimeout = 30 * time.Second
-	// maxDials is the number of connections to a member that are made at a time. When a member is back, all groups call it at
-	// once. A handshake for each would make calls time out on a busy machine, which closes their connections again.
+	// maxDials is the number of connections to a node that are dialed at a time. When a node returns, all groups call
+	// it at once. A handshake for each call would make calls time out on a busy machine, and a timeout closes the
+	// connection again.
 	maxDials = 4
 )
 
-// link has the connections to one member.
+// link has the connections to one node.
 type link struct {
 	n           *Node
 	id, address string
 	life        context.Context
 	cancel      context.CancelFunc
 	down        atomic.Bool
-	responded   atomic.Bool   // a call since the last ping, which spares the next one
-	used        atomic.Bool   // a call was begun since the last look
-	wake        chan struct{} // tells that used was set
-	dials       chan struct{} // has a value for each dial
+	responded   atomic.Bool   // a call got a response since the last ping, so the next ping is skipped
+	used        atomic.Bool   // a call was started since the last check
+	wake        chan struct{} // signals that used was set
+	dials       chan struct{} // holds a value for each dial in progress
 	freed       chan *Conn    // passes a connection to a caller that waits
 
 	mu   sync.Mutex
@@ -50,7 +52,7 @@ func (n *Node) newLink(id, address string) *link {
 	return l
 }
 
-// watch pings the member until the link ends.
+// watch pings the node until the link ends.
 func (l *link) watch() {
 	defer l.closeAll()
 	for {
@@ -67,9 +69,9 @@ func (l *link) watch() {
 		switch was := l.down.Swap(err != nil); {
 		case l.life.Err() != nil:
 		case err != nil && !was:
-			l.n.cfg.Logger.Warn("member does not answer", "member", l.id, "address", l.address, "err", err)
+			l.n.cfg.Logger.Warn("node does not respond", "node", l.id, "address", l.address, "err", err)
 		case err == nil && was:
-			l.n.cfg.Logger.Info("member answers", "member", l.id, "address", l.address)
+			l.n.cfg.Logger.Info("node responds", "node", l.id, "address", l.address)
 		}
 		if errors.Is(err, ErrRemoved) {
 			l.n.selfRemoved.Store(true)
@@ -86,15 +88,15 @@ func (l *link) watch() {
 	}
 }
 
-// inUse reports whether a call is running, or was begun since the last look.
+// inUse reports whether a call is running, or was started since the last check.
 func (l *link) inUse() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.used.Swap(false) || len(l.all) > len(l.idle)
 }
 
-// rest waits for the next call, and returns false if the link ends. Without pings nobody would notice that a connection has
-// broken, so it closes those that stay unused.
+// rest waits for the next call, and returns false if the link ends. Without pings nobody would notice that a connection
+// has broken, so rest closes the connections that stay unused.
 func (l *link) rest() bool {
 	for stale := time.After(l.n.cfg.Timeout); ; {
 		select {
@@ -108,7 +110,7 @@ func (l *link) rest() bool {
 	}
 }
 
-// markUsed ends a rest.
+// markUsed records a call, which makes rest return.
 func (l *link) markUsed() {
 	if !l.used.Swap(true) {
 		select {
@@ -169,8 +171,8 @@ func (l *link) acquire(ctx context.Context) (*Conn, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 
-	// A connection whose caller has left is kept for the next one. Otherwise callers that wait for less time than a handshake
-	// takes would never get one.
+	// A connection whose caller has given up is kept for the next caller. Otherwise callers that wait for less time
+	// than a handshake takes would never get a connection.
 	made, failed := make(chan *Conn), make(chan error, 1)
 	l.n.mu.RLock() // Close must not be waiting for the tasks yet
 	if l.life.Err() == nil {

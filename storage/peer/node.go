@@ -1,16 +1,16 @@
-// Package peer connects the members of a cluster: one listener per member, mutual TLS, and calls on pooled connections.
+// Package peer connects the nodes of a cluster: one listener per node, mutual TLS, and calls on pooled connections.
 //
 // # Guarantees
 //
-//   - Both ends prove that they know the secret of the cluster, and a call reaches only the member that it names. Without
+//   - Both ends prove that they know the secret of the cluster, and a call reaches only the node that it names. Without
 //     that proof a client can only call [Join], once per connection.
 //   - A call is sent at most once. After [ErrUnreachable] it was not sent; after any other error it may have been.
-//   - No call waits long for a member that is away: when a member answers no ping for Config.Timeout, its calls end, and new
-//     ones fail at once until it answers again.
+//   - No call waits long for an unreachable node: when a node responds to no ping for Config.Timeout, the calls to it
+//     end, and new calls fail at once until the node responds again.
 //
 // # Dependencies
 //
-// The package does not know what calls mean, or who the members are until [Node.SetNodes] says so.
+// The package does not know what calls mean, or who the nodes are until [Node.SetNodes] says so.
 package peer
 
 import (
@@ -38,17 +38,17 @@ const (
 	Join Method = 3
 )
 
-// Pings says how closely a node watches a member.
+// Pings says how closely a node watches another node.
 type Pings uint8
 
-// The kinds of watching.
+// The frequencies of pings.
 const (
 	Often     Pings = iota // eight times in Config.Timeout
 	Rarely                 // twice in that time
-	WhileUsed              // often, but only while there are calls or the member does not answer
+	WhileUsed              // like Often, but only while there are calls or the node does not respond
 )
 
-// Limits for connections that have not proved to be of a member.
+// Limits for connections that have not proved to come from a node of the cluster.
 const (
 	maxUnauthenticated     = 256
 	unauthenticatedTimeout = 30 * time.Second
@@ -56,7 +56,7 @@ const (
 )
 
 // ErrUnreachable means that a call was not sent.
-var ErrUnreachable = errors.New("peer: member cannot be reached")
+var ErrUnreachable = errors.New("peer: node is unreachable")
 
 // RemoteError is the text of an error that the other end has returned.
 type RemoteError string
@@ -67,7 +67,7 @@ func (e RemoteError) Error() string { return string(e) }
 // so the text must not change.
 const ErrRemoved RemoteError = "this member was removed from the cluster"
 
-// Handler answers a call. It may exchange further frames on c before it returns the last one. It owns request.
+// Handler serves a call. It may exchange further frames on c before it returns the last frame. It owns request.
 type Handler func(ctx context.Context, c *Conn, request []byte) ([]byte, error)
 
 // Config configures a Node.
@@ -75,12 +75,12 @@ type Config struct {
 	ID       string
 	Secret   []byte                                                      // of the cluster
 	Listener net.Listener                                                // nil for a node that only calls
-	Timeout  time.Duration                                               // of pings and of making a connection
+	Timeout  time.Duration                                               // timeout of pings and of dialing
 	Dial     func(ctx context.Context, address string) (net.Conn, error) // nil is TCP
 	Logger   *slog.Logger                                                // nil discards all messages
 }
 
-// Node is this member's end of all connections. It is safe for concurrent use.
+// Node is the local end of all connections. It is safe for concurrent use.
 type Node struct {
 	cfg             Config
 	identity        *identity
@@ -99,7 +99,7 @@ type Node struct {
 	links map[string]*link
 }
 
-// New returns a node that answers on cfg.Listener. The caller must call Close.
+// New returns a node that serves calls on cfg.Listener. The caller must call Close.
 func New(cfg Config) (*Node, error) {
 	if cfg.ID == "" || len(cfg.Secret) < 16 || cfg.Timeout <= 0 {
 		return nil, errors.New("peer: ID, Secret and Timeout are needed")
@@ -129,19 +129,19 @@ func dialTCP(ctx context.Context, address string) (net.Conn, error) {
 	return new(net.Dialer).DialContext(ctx, "tcp", address)
 }
 
-// ID returns the id of this member.
+// ID returns the id of this node.
 func (n *Node) ID() string { return n.cfg.ID }
 
-// Authority returns the public key by which a new member recognizes the cluster.
+// Authority returns the public key by which a new node recognizes the cluster.
 func (n *Node) Authority() []byte { return n.identity.authority }
 
-// Removed reports whether another member has said that this one was removed.
+// Removed reports whether another node has reported that this node was removed.
 func (n *Node) Removed() bool { return n.selfRemoved.Load() }
 
 // Handle sets the handler of a method.
 func (n *Node) Handle(m Method, h Handler) { n.handlers[m].Store(&h) }
 
-// SetNodes sets the addresses of the members by their ids, and the ids whose calls are refused.
+// SetNodes sets the addresses of the nodes by their ids, and the ids whose calls are refused.
 func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 	n.removed.Store(&removed)
 	n.mu.Lock()
@@ -159,7 +159,8 @@ func (n *Node) SetNodes(addresses map[string]string, removed []string) {
 	}
 }
 
-// SetPings says which members are not pinged often. It must come before SetNodes adds them, and keeps the map.
+// SetPings says which nodes are not pinged often. It must be called before SetNodes adds those nodes, and it retains
+// the map.
 func (n *Node) SetPings(by map[string]Pings) { n.pings.Store(&by) }
 
 func (n *Node) link(id string) *link {
@@ -168,13 +169,13 @@ func (n *Node) link(id string) *link {
 	return n.links[id]
 }
 
-// Up reports whether a member has answered the last ping. A member that was not asked yet counts as up.
+// Up reports whether a node has responded to the last ping. A node that was not pinged yet counts as up.
 func (n *Node) Up(id string) bool {
 	l := n.link(id)
 	return id == n.cfg.ID || l != nil && !l.down.Load()
 }
 
-// Down returns the members that have not answered the last ping.
+// Down returns the nodes that have not responded to the last ping.
 func (n *Node) Down() (ids []string) {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
@@ -186,7 +187,7 @@ func (n *Node) Down() (ids []string) {
 	return ids
 }
 
-// Call sends a request and returns the answer.
+// Call sends a request and returns the response.
 func (n *Node) Call(ctx context.Context, id string, m Method, request []byte) ([]byte, error) {
 	c, err := n.Open(ctx, id, m, request)
 	if err != nil {
@@ -232,7 +233,7 @@ func (n *Node) accept() {
 	}
 }
 
-// serve answers the calls of one connection.
+// serve serves the calls of one connection.
 func (n *Node) serve(raw net.Conn) {
 	known := sync.OnceFunc(func() { n.unauthenticated.Add(-1) })
 	defer known()
@@ -273,7 +274,7 @@ func (n *Node) serve(raw net.Conn) {
 func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 	switch {
 	case c.nodeID == "" && m != Join:
-		return nil, errors.New("only members may call this")
+		return nil, errors.New("only nodes of the cluster may call this method")
 	case slices.Contains(*n.removed.Load(), c.nodeID):
 		return nil, ErrRemoved
 	case n.handlers[m].Load() == nil:
@@ -282,8 +283,8 @@ func (n *Node) response(c *Conn, m Method, request []byte) ([]byte, error) {
 	return (*n.handlers[m].Load())(n.life, c, request)
 }
 
-// CallJoin calls Join at an address, for a machine that is no member yet. It sends the request only to a member of the
-// cluster with that authority.
+// CallJoin calls Join at an address, for a node that has not been admitted yet. It sends the request only to a node of
+// the cluster with that authority.
 func CallJoin(ctx context.Context, address string, authority, request []byte) ([]byte, error) {
 	raw, err := dialTCP(ctx, address)
 	if err != nil {
@@ -312,8 +313,8 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	return ctx.Err() == nil
 }
 
-// UntilTick returns the time until the clock shows the next multiple of every. Regular work that waits so wakes an idle process
-// once for all of it, and waking costs more than the work.
+// UntilTick returns the time until the clock shows the next multiple of every. Periodic tasks that wait this way wake
+// an idle process once for all of them, which matters because waking costs more than the tasks.
 func UntilTick(every time.Duration) time.Duration {
 	return every - time.Duration(time.Now().UnixNano())%every
 }

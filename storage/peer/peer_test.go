@@ -21,7 +21,7 @@ import (
 // echo is the method that these tests call.
 const echo peer.Method = 200
 
-// start returns a node that answers with the caller's id and the request, and its address.
+// start returns a node and its address. The node responds with the caller's id and the request.
 func start(t *testing.T, id, secret string) (*peer.Node, string) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -58,7 +58,7 @@ func TestCallsReachOnlyTheNodeThatTheyName(t *testing.T) {
 	}
 	b.SetNodes(nil, []string{"a"})
 	if _, err := a.Call(t.Context(), "b", echo, nil); err == nil {
-		t.Error("a removed member is answered")
+		t.Error("the call of a removed node succeeded, want an error")
 	}
 }
 
@@ -72,7 +72,7 @@ func TestUnauthenticatedClientsCanOnlyAskToJoin(t *testing.T) {
 		t.Errorf("join with the token of another cluster: %v, want ErrUnreachable", err)
 	}
 	if _, err := peer.CallJoin(t.Context(), address, a.Authority(), make([]byte, 1<<20)); err == nil {
-		t.Error("a stranger's request of 1 MiB is read")
+		t.Error("an unauthenticated request of 1 MiB was read, want an error")
 	}
 	for name, certs := range map[string][]tls.Certificate{"no certificate": nil, "that of another cluster": x.Certificates()} {
 		c, err := tls.Dial("tcp", address, &tls.Config{InsecureSkipVerify: true, Certificates: certs})
@@ -82,13 +82,13 @@ func TestUnauthenticatedClientsCanOnlyAskToJoin(t *testing.T) {
 		_, _ = c.Write(append([]byte{byte(echo), 0, 0, 0, 4}, "echo"...))
 		_ = c.CloseWrite()
 		if got, _ := io.ReadAll(c); bytes.Contains(got, []byte("echo")) {
-			t.Errorf("a call with %s is answered", name)
+			t.Errorf("a call with %s succeeded, want an error", name)
 		}
 		_ = c.Close()
 	}
 }
 
-func TestCallersAtOneMomentShareConnections(t *testing.T) {
+func TestCallersShareConnectionsWhenConcurrent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := peertest.Network{Delay: func() time.Duration { return time.Millisecond }}
 		a, aerr := network.Node("a", time.Hour)

@@ -16,13 +16,13 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Files are the files of a folder whose names begin with Prefix, except incomplete ones.
+// Files are the files of a directory whose names begin with Prefix, except incomplete ones.
 type Files struct{ Dir, Prefix string }
 
-// incomplete ends the names of files that the owner of the folder removes after a crash.
+// incomplete is the suffix of files that the owner of the directory removes after a crash.
 const incomplete = ".new"
 
-// Files are compared in blocks, one stretch with each request.
+// Files are compared in blocks. Each request compares one stretch of consecutive blocks.
 const (
 	blockSize   = 64 << 10
 	stretchSize = 16 * blockSize
@@ -31,17 +31,17 @@ const (
 // The kinds of requests. The numbers are part of the protocol.
 const (
 	opPing   = 1 // fails if a file is gone that this connection has made durable
-	opList   = 2 // answers names and sizes
-	opSums   = 3 // answers the offset of the next data after a stretch, and the SHA-256 of each of its blocks
+	opList   = 2 // returns names and sizes
+	opSums   = 3 // returns the offset of the next data after a stretch, and the SHA-256 of each of its blocks
 	opWrite  = 4
 	opZero   = 5
-	opFlush  = 6 // without a name: the folder
-	opResize = 7 // makes the file if it is missing
+	opFlush  = 6 // without a name: the directory
+	opResize = 7 // creates the file if it is missing
 	opPut    = 8 // a whole file, atomically and durably
 	opRemove = 9 // durably
 )
 
-// request is what both members do to their files.
+// request is an operation that both nodes apply to their files.
 type request struct {
 	op             uint64
 	name           string
@@ -53,12 +53,12 @@ func (r request) append(m peer.Message) peer.Message {
 	return m.Uint(r.op, uint64(r.offset), uint64(r.length)).Bytes([]byte(r.name)).Bytes(r.data)
 }
 
-// Serve keeps the files as the [Set] at the other end says, until the connection ends or a request fails.
+// Serve applies the requests of the [Set] at the other end to the files, until the connection ends or a request fails.
 func (f Files) Serve(c *peer.Conn) (err error) {
 	var frame, response []byte
 	kept := map[string]bool{}
 	for {
-		if err := c.Send(response); err != nil { // the first one accepts the connection
+		if err := c.Send(response); err != nil { // the first response accepts the connection
 			return err
 		}
 		if frame, err = c.Receive(frame); err != nil {
@@ -164,7 +164,7 @@ var errFlush = errors.New("volumemirror: flush")
 
 func flushData(file *os.File) error {
 	if err := unix.Fdatasync(int(file.Fd())); err != nil {
-		// Linux keeps the pages that it could not write, as clean ones. The next comparison must not find them.
+		// Linux keeps the pages that it could not write, and marks them clean. The next comparison must not read them.
 		_ = unix.Fadvise(int(file.Fd()), 0, 0, unix.FADV_DONTNEED)
 		return fmt.Errorf("%w %s: %w", errFlush, file.Name(), err)
 	}

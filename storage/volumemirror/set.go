@@ -12,15 +12,15 @@ import (
 )
 
 const (
-	responseTimeout = 20 * time.Second // for the copy to answer a request
+	responseTimeout = 20 * time.Second // for the mirror to respond to a request
 	recordLimit     = 5 * time.Second  // for a change of the record
-	recordPause     = time.Second      // after a failure of that, changes fail at once, so that a queue of them ends soon
+	recordPause     = time.Second      // after the record could not be changed, changes fail at once for this long, so that a queue drains quickly
 )
 
 // ErrClosed is the error of a Set that was closed, or whose files could not be flushed.
 var ErrClosed = errors.New("volumemirror: closed")
 
-// Set changes files and their copy. It is safe for concurrent use, and makes one change at a time.
+// Set changes files and their mirror. It is safe for concurrent use, and makes one change at a time.
 type Set struct {
 	files  Files
 	stale  func(context.Context) error
@@ -28,16 +28,16 @@ type Set struct {
 
 	mu       sync.Mutex
 	link     *peer.Conn // gets every change; nil if there is none
-	equal    bool       // the copy at link was compared in full
+	equal    bool       // the mirror at link was compared in full
 	trusted  bool       // the record may say "in sync"
 	refused  error      // why the record could not be changed
-	retry    time.Time  // when that is tried again
+	retry    time.Time  // when changing the record is tried again
 	frame    peer.Message
 	unsynced int // bytes that Sync has sent since its last flush
 }
 
-// NewSet returns a set that is not connected. stale records that the copy is stale. It must fail if the copy has taken over,
-// and must keep earlier attempts to record "in sync" from taking effect later.
+// NewSet returns a set that is not connected. stale records that the mirror is stale. stale must fail if the mirror has
+// taken over, and must keep earlier attempts to record "in sync" from taking effect later.
 func NewSet(files Files, stale func(context.Context) error) *Set {
 	return &Set{files: files, stale: stale, trusted: true}
 }
@@ -57,7 +57,7 @@ func (s *Set) Flush(ctx context.Context, name string) error {
 	return s.change(ctx, request{op: opFlush, name: name})
 }
 
-// Put makes a file of at most 32 MiB, atomically and durably.
+// Put creates a file of at most 32 MiB, atomically and durably.
 func (s *Set) Put(ctx context.Context, name string, data []byte) error {
 	return s.change(ctx, request{op: opPut, name: name, data: data})
 }
@@ -67,7 +67,7 @@ func (s *Set) Remove(ctx context.Context, name string) error {
 	return s.change(ctx, request{op: opRemove, name: name})
 }
 
-// InSync waits for the change that is under way, and reports whether a copy in sync is connected and answers.
+// InSync waits for the change in progress, and reports whether a mirror is connected, is in sync and responds.
 func (s *Set) InSync() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +101,8 @@ func (s *Set) locked(ctx context.Context, f func() error) error {
 	return f()
 }
 
-// change changes the copy first, so that nobody reads here what a copy in sync lacks. Flushes run side by side.
+// change changes the mirror first, so that no local read returns data that a mirror in sync lacks. The two flushes run
+// in parallel.
 func (s *Set) change(ctx context.Context, r request) error {
 	return s.locked(ctx, func() (err error) {
 		var forwarded error
@@ -116,13 +117,13 @@ func (s *Set) change(ctx context.Context, r request) error {
 			_, err = s.files.do(r)
 		}
 		if err != nil {
-			s.disconnect() // the two differ
+			s.disconnect() // the files and the mirror differ
 		}
 		return errors.Join(forwarded, err)
 	})
 }
 
-// forward returns nil once the copy has a change or is recorded as stale.
+// forward returns nil once the mirror has a change or is recorded as stale.
 func (s *Set) forward(ctx context.Context, r request) error {
 	if !s.equal {
 		if err := s.distrust(ctx); err != nil || s.link == nil {
@@ -146,14 +147,14 @@ func (s *Set) distrust(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, recordLimit)
 	defer cancel()
 	if err := s.stale(ctx); err != nil {
-		s.refused, s.retry = fmt.Errorf("volumemirror: record the copy as stale: %w", err), time.Now().Add(recordPause)
+		s.refused, s.retry = fmt.Errorf("volumemirror: record the mirror as stale: %w", err), time.Now().Add(recordPause)
 		return s.refused
 	}
 	s.trusted = false
 	return nil
 }
 
-// call sends a request to the copy, and disconnects it after an error.
+// call sends a request to the mirror, and disconnects the mirror after an error.
 func (s *Set) call(r request) (response []byte, err error) {
 	defer s.link.Expect(responseTimeout)()
 	s.frame = r.append(s.frame[:0])

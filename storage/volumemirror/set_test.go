@@ -21,9 +21,9 @@ import (
 // method is the method on which the test serves the mirror.
 const method peer.Method = 200
 
-var errUnreachable = errors.New("the record is away")
+var errUnreachable = errors.New("the record is unreachable")
 
-// pair is a set with its copy and its record.
+// pair is a set with its mirror and its record.
 type pair struct {
 	*volumemirror.Set
 	first, second volumemirror.Files
@@ -75,7 +75,7 @@ func (p *pair) restart() {
 	})
 }
 
-// sync records "in sync" and gives the set the answer told.
+// sync records "in sync", and then returns the error told to the set.
 func (p *pair) sync(ctx context.Context, told error, equal ...string) error {
 	p.cut()
 	life, cancel := context.WithCancel(ctx)
@@ -142,7 +142,7 @@ func TestNoChangeWithoutMirrorOrRecord(t *testing.T) {
 					hurt(t, p)
 					p.unreachable.Store(unreachable)
 					if err := change(p); (err != nil) != unreachable || p.inSync.Load() != unreachable {
-						t.Errorf("record away %v: error %v, recorded as in sync: %v", unreachable, err, p.inSync.Load())
+						t.Errorf("record unreachable %v: error %v, recorded as in sync: %v", unreachable, err, p.inSync.Load())
 					}
 					if now := content(t, p.first); unreachable && (len(now) != 1 || string(now["v.0"]) != "first") {
 						t.Errorf("a change that failed has left %q", now)
@@ -158,14 +158,14 @@ func TestMirrorInSyncIsNotRepaired(t *testing.T) {
 	check(t, p.sync(t.Context(), nil))
 	p.unreachable.Store(true)
 	p.restart()
-	check(t, p.sync(t.Context(), nil)) // an equal copy is never stale
+	check(t, p.sync(t.Context(), nil)) // an equal mirror is never recorded as stale
 	check(t, os.WriteFile(filepath.Join(p.first.Dir, "v.0"), []byte("older"), 0o600))
 	if err := p.sync(t.Context(), nil); !errors.Is(err, errUnreachable) || string(content(t, p.second)["v.0"]) != "first" {
 		t.Fatalf("error %v, copy %q", err, content(t, p.second))
 	}
 }
 
-func TestSyncWhileChanging(t *testing.T) {
+func TestSyncConvergesWhileFilesChange(t *testing.T) {
 	p, ctx := newPair(t), t.Context()
 	source := rand.NewChaCha8([32]byte{})
 	random := rand.New(source)
@@ -211,7 +211,7 @@ func TestHolesAreSkipped(t *testing.T) {
 	defer f.Close()
 	got := make([]byte, 3)
 	if _, err := f.ReadAt(got, 1<<40); err != nil || string(got) != "far" {
-		t.Fatalf("%q, %v", got, err)
+		t.Fatalf("reading the mirror at 1 TiB returned %q, %v; want \"far\"", got, err)
 	}
 }
 
@@ -226,8 +226,8 @@ func TestOtherNamesAreRefused(t *testing.T) {
 	}
 }
 
-// A file that the copy has lost is missed without a write, and sent again though it was sent before.
-func TestMirrorLosesFile(t *testing.T) {
+// A file that the mirror has lost is noticed without a write, and is sent again although it was sent before.
+func TestFileLostByTheMirrorIsSentAgain(t *testing.T) {
 	p, ctx := newPair(t), t.Context()
 	check(t, errors.Join(p.sync(ctx, nil), p.Put(ctx, "v.1", nil), p.Remove(ctx, "v.1")))
 	before := p.InSync()

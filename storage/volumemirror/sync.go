@@ -15,11 +15,11 @@ import (
 // flushEvery is how many bytes Sync sends before it flushes them, so that no flush takes long.
 const flushEvery = 16 << 20
 
-var errDisconnected = errors.New("volumemirror: the copy was disconnected")
+var errDisconnected = errors.New("volumemirror: the mirror was disconnected")
 
-// Sync makes the copy at the other end of c, which calls [Files.Serve], equal to the files and durable, while changes go on.
-// Only blocks that differ are sent. Then it calls inSync to record that. The set keeps c, and closes it. The content of the files
-// named in equal is not compared if the copy has them in their size.
+// Sync makes the mirror at the other end of c, which calls [Files.Serve], equal to the files and durable, while changes
+// continue. Only blocks that differ are sent. Then Sync calls inSync to record the result. The set keeps c, and closes
+// it. The content of the files named in equal is not compared if the mirror has them with the same size.
 func (s *Set) Sync(ctx context.Context, c *peer.Conn, equal []string, inSync func(context.Context) error) error {
 	if err := s.connect(ctx, c); err != nil {
 		c.Close()
@@ -74,7 +74,7 @@ func (s *Set) connect(ctx context.Context, c *peer.Conn) error {
 	})
 }
 
-// repair changes only the copy.
+// repair changes only the mirror.
 func (s *Set) repair(ctx context.Context, r request) error {
 	if err := s.distrust(ctx); err != nil {
 		return err
@@ -87,7 +87,8 @@ func (s *Set) repair(ctx context.Context, r request) error {
 	return err
 }
 
-// repairSizes gives the copy the same names and sizes, and returns them and those that it had.
+// repairSizes gives the mirror the same file names and sizes. It returns the local sizes, and the sizes that the mirror
+// had before.
 func (s *Set) repairSizes(ctx context.Context) (mine, theirs map[string]int64, err error) {
 	if mine, err = s.files.sizes(); err != nil {
 		return nil, nil, err
@@ -111,7 +112,8 @@ func (s *Set) repairSizes(ctx context.Context) (mine, theirs map[string]int64, e
 	return mine, theirs, err
 }
 
-// repairRange sends the blocks of a stretch that differ, and returns the offset of the next one in which either has data.
+// repairRange sends the blocks of a stretch that differ, and returns the offset of the next stretch in which either
+// side has data.
 func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset, size int64) (int64, error) {
 	n, next, err := readStretch(filepath.Join(s.files.Dir, name), data, offset)
 	if errors.Is(err, fs.ErrNotExist) { // removed meanwhile
@@ -142,13 +144,13 @@ func (s *Set) repairRange(ctx context.Context, name string, data []byte, offset,
 	return next - next%blockSize, err
 }
 
-// trust flushes a copy that is equal, and records it as in sync.
+// trust flushes a mirror that is equal, and records it as in sync.
 func (s *Set) trust(ctx context.Context, inSync func(context.Context) error) error {
 	sizes, err := s.files.sizes()
 	if err != nil {
 		return err
 	}
-	sizes[""] = 0 // the folder
+	sizes[""] = 0 // the directory
 	for name := range sizes {
 		if _, err := s.call(request{op: opFlush, name: name}); err != nil {
 			return err

@@ -141,9 +141,9 @@ func TestReplicasAgree(t *testing.T) {
 	}
 }
 
-// TestRefusedEntryIsDone checks that a refused entry only changes the position in the log. So it is not applied later, when
+// TestRefusedEntryIsNotAppliedLater checks that a refused entry only changes the position in the log. So it is not applied later, when
 // its conditions might hold.
-func TestRefusedEntryIsDone(t *testing.T) {
+func TestRefusedEntryIsNotAppliedLater(t *testing.T) {
 	db := openPebble(t, vfs.NewMem())
 	m, err := fsm.NewMachine(db, 5)
 	if err != nil {
@@ -160,21 +160,21 @@ func TestRefusedEntryIsDone(t *testing.T) {
 		return index, err
 	}
 	if i, err := step(3, func(b *kv.Batch) { b.Put([]byte("a"), []byte("1")) }); i != 1 || err != nil {
-		t.Fatal(i, err)
+		t.Fatalf("applying entry 3 returned index %d, %v; want index 1", i, err)
 	}
 	needsB := func(b *kv.Batch) { b.IfExists([]byte("b")); b.Delete([]byte("a")) }
 	var refusal *fsm.Refusal
 	if _, err := step(4, needsB); !errors.As(err, &refusal) || !errors.Is(err, kv.ErrConditionFailed) || refusal.Cond != 0 {
-		t.Fatalf("got %v", err)
+		t.Fatalf("applying entry 4 returned %v, want a Refusal of condition 0", err)
 	}
 	if i, err := step(9, func(b *kv.Batch) { b.Put([]byte("b"), nil) }); i != 2 || err != nil {
-		t.Fatal(i, err)
+		t.Fatalf("applying entry 9 returned index %d, %v; want index 2", i, err)
 	}
 	if m, err = fsm.NewMachine(db, 5); err != nil {
 		t.Fatal(err)
 	}
 	if r := m.Record(); r.Index != 2 || r.Position != 9 {
-		t.Fatalf("record %+v", r)
+		t.Fatalf("the record of the reopened machine is %+v, want index 2 and position 9", r)
 	}
 	for _, p := range []uint64{3, 4, 9} {
 		if _, err := step(p, needsB); !errors.Is(err, fsm.ErrSkipped) {
@@ -182,11 +182,11 @@ func TestRefusedEntryIsDone(t *testing.T) {
 		}
 	}
 	if i, err := step(10, needsB); i != 3 || err != nil {
-		t.Fatal(i, err)
+		t.Fatalf("applying entry 10 returned index %d, %v; want index 3", i, err)
 	}
 }
 
-func TestRefusalTellsWhatWasSeen(t *testing.T) {
+func TestRefusalReportsTheHighestRevisionRead(t *testing.T) {
 	db := openPebble(t, vfs.NewMem())
 	m, err := fsm.NewMachine(db, 0)
 	if err != nil {
@@ -246,8 +246,8 @@ func TestSpanContainsExactlyItsShard(t *testing.T) {
 	}
 }
 
-// TestLayout compares the stored bytes. A change requires a new FormatVersion and a migration.
-func TestLayout(t *testing.T) {
+// TestStoredBytesDoNotChange compares the stored bytes. A change requires a new FormatVersion and a migration.
+func TestStoredBytesDoNotChange(t *testing.T) {
 	db := openPebble(t, vfs.NewMem())
 	if _, err := fsm.EnsureFormat(db, fsm.Format{Version: 1, Shards: 3}, nil); err != nil {
 		t.Fatal(err)
@@ -276,7 +276,7 @@ func TestLayout(t *testing.T) {
 	}
 }
 
-func TestCorruptRecords(t *testing.T) {
+func TestCorruptRecordsAreReported(t *testing.T) {
 	db := openPebble(t, vfs.NewMem())
 	for k, v := range map[string]string{"\x00\x00\x00i": "short", "\xff\xff\x00format": "{", "\x00\x00\x01key": "v"} {
 		if err := db.Set([]byte(k), []byte(v), pebble.NoSync); err != nil {
@@ -304,7 +304,7 @@ func TestEnsureFormat(t *testing.T) {
 		return fsm.EnsureFormat(db, fsm.Format{Version: version, Shards: shards}, m)
 	}
 	if f, err := ensure(1, 5); err != nil || f.Shards != 5 {
-		t.Fatal(f, err)
+		t.Fatalf("EnsureFormat of a new store returned %+v, %v; want 5 shards", f, err)
 	}
 	if f, err := ensure(1, 0); err != nil || f.Shards != 5 {
 		t.Errorf("taking the number of shards: %+v, %v", f, err)

@@ -60,7 +60,7 @@ func RunFaults(t *testing.T, open Engine) {
 		{name: "manifest sync", ops: []fsOp{fsSync}, file: isManifest, err: eio},
 		{name: "manifest sync once", ops: []fsOp{fsSync}, file: isManifest, err: eio, once: true},
 		{name: "manifest write", ops: []fsOp{fsWrite}, file: isManifest, err: eio},
-		{name: "folder sync", ops: []fsOp{fsSync}, file: isDir, err: eio},
+		{name: "directory sync", ops: []fsOp{fsSync}, file: isDir, err: eio},
 		{name: "table create", ops: []fsOp{fsMake}, file: isTable, err: eio},
 		{name: "table write", ops: []fsOp{fsWrite}, file: isTable, err: eio},
 		{name: "table sync once", ops: []fsOp{fsSync}, file: isTable, err: eio, once: true},
@@ -255,7 +255,7 @@ func runFull(t *testing.T, open Engine) {
 			break
 		}
 		if !errors.Is(err, kv.ErrNoSpace) || time.Now().After(deadline) {
-			t.Fatalf("commit after there is room: %v", err)
+			t.Fatalf("commit after space was freed: %v", err)
 		}
 		time.Sleep(time.Millisecond)
 	}

@@ -15,7 +15,7 @@ type fsOp uint8
 const (
 	fsMake  fsOp = iota // create a file, or reuse an old one under a new name
 	fsWrite             // write to a file
-	fsSync              // sync a file or a folder
+	fsSync              // sync a file or a directory
 	fsClose             // close a file
 )
 

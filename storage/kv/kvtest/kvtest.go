@@ -26,8 +26,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Engine opens a store on fsys in a folder that is always the same. If there is none, it creates one with Shards shards. The
-// store must keep about KeptEvents events for watchers.
+// Engine opens a store on fsys in a directory that is always the same. If there is none, it creates one with Shards
+// shards. The store must keep about KeptEvents events for watchers.
 type Engine func(fsys vfs.FS) (kv.Store, error)
 
 const (

@@ -133,7 +133,7 @@ func record(t *testing.T, st kv.Store, seed uint64) []porcupine.Operation {
 				out, err := perform(st, in)
 				ret := time.Since(begin).Nanoseconds()
 				if err != nil {
-					t.Errorf("%+v: %v", in, err)
+					t.Errorf("operation %+v failed: %v", in, err)
 					return
 				}
 				if in.op == opGet || in.op == opView {

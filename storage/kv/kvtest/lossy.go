@@ -7,8 +7,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Lossy is a store whose views can lose their server, as those of a compute-only member do. The zero value of its own fields loses
-// nothing.
+// Lossy is a store whose views can lose their server, as the views of a compute-only node can. With the zero value of
+// its own fields, no view fails.
 type Lossy struct {
 	kv.Store
 	left atomic.Int64 // reads up to and including the one that fails
@@ -17,7 +17,7 @@ type Lossy struct {
 // LoseAfter lets some reads of views succeed. The next one fails with kv.ErrUnavailable, and so do all later ones of its view.
 func (l *Lossy) LoseAfter(reads int) { l.left.Store(int64(reads) + 1) }
 
-// Lost reports whether that has happened. If not, it no longer will.
+// Lost reports whether a read has failed as LoseAfter arranged. If none has, the failure is canceled.
 func (l *Lossy) Lost() bool { return l.left.Swap(0) <= 0 }
 
 // View implements kv.Store.

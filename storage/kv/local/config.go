@@ -13,9 +13,9 @@ import (
 
 // Config configures a store. [Default] returns a configuration to start from.
 type Config struct {
-	Dir string // folder of the store, which is created if it does not exist; it must not have other files
+	Dir string // directory of the store, which is created if it does not exist; it must not have other files
 
-	// MustExist makes Open return an error if there is no store in the folder.
+	// MustExist makes Open return an error if there is no store in the directory.
 	MustExist bool
 
 	// Shards is the number of shards of a new store. An existing one must have the same number, unless Shards is 0.

@@ -75,9 +75,9 @@ var damages = map[string]func(p []byte, at int) []byte{
 	"zeros": func(p []byte, at int) []byte { clear(p[at:min(at+600, len(p))]); return p },
 }
 
-// TestDamage damages each file of a store at many positions. The store must return all acknowledged rows or an error, but
+// TestDamageNeverLosesRowsSilently damages each file of a store at many positions. The store must return all acknowledged rows or an error, but
 // never fewer rows. If it does not open, the files must be unchanged.
-func TestDamage(t *testing.T) {
+func TestDamageNeverLosesRowsSilently(t *testing.T) {
 	for _, closed := range []bool{true, false} {
 		disk, rows := damagedStore(t, closed)
 		names, err := disk.List(damageDir)
@@ -109,7 +109,7 @@ func TestDamage(t *testing.T) {
 					t.Errorf("%s of %s: the error names another file: %v", what, name, err)
 				}
 				if after := readDir(t, clone); !equalDirs(before, after) {
-					t.Errorf("%s of %s: the folder changed", what, name)
+					t.Errorf("%s of %s: the directory changed", what, name)
 				}
 			}
 		}

@@ -18,13 +18,14 @@ const (
 	filterAfter = 1000
 )
 
-// keyFilter is a Bloom filter of all keys of the control shard. Most conditions there say that a new id or address is not taken.
-// Pebble's own filters are only for tables, so it would search every memtable for each, while the shard is locked.
+// keyFilter is a Bloom filter of all keys of the control shard. Most conditions there check that a new id or address is
+// not taken. Pebble's own filters cover only tables, so Pebble would search every memtable for each condition, while
+// the shard is locked.
 type keyFilter struct {
 	seed  maphash.Seed
 	words []atomic.Uint64
-	keys  atomic.Int64 // that were added, and new to it
-	ready atomic.Bool  // it also has the keys that were written before it was made
+	keys  atomic.Int64 // number of added keys that were new to the filter
+	ready atomic.Bool  // the filter also has the keys that were written before it was created
 }
 
 // locate returns the word of a key, and its bits in it.

@@ -13,8 +13,9 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// The filter hides no key: none from before it, none that is written while it is made or afterwards, and none of an import.
-func TestKeyFilter(t *testing.T) {
+// The filter hides no key: neither older keys, nor keys that are written while or after the filter is built, nor
+// imported keys.
+func TestKeyFilterHidesNoKey(t *testing.T) {
 	open := func() *Store {
 		c := Default("kv")
 		c.FS = vfs.NewMem()

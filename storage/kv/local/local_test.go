@@ -80,7 +80,7 @@ func TestOpenStoreIsLocked(t *testing.T) {
 	}
 }
 
-func TestUnwritableDirectory(t *testing.T) {
+func TestOpenFailsInAnUnwritableDirectory(t *testing.T) {
 	cfg := testConfig(nil)
 	file := filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(file, nil, 0o600); err != nil {
@@ -93,7 +93,7 @@ func TestUnwritableDirectory(t *testing.T) {
 	}
 }
 
-func TestNewerFormat(t *testing.T) {
+func TestNewerFormatIsRefused(t *testing.T) {
 	fsys := vfs.NewMem()
 	cfg := testConfig(fsys)
 	st, err := local.Open(cfg)
@@ -344,8 +344,8 @@ func TestCommitsWaitWhileFlushesFail(t *testing.T) {
 	}
 }
 
-// TestCloseWithOpenView checks that Close does not close files that a view still uses.
-func TestCloseWithOpenView(t *testing.T) {
+// TestCloseKeepsTheFilesOfAnOpenView checks that Close does not close files that a view still uses.
+func TestCloseKeepsTheFilesOfAnOpenView(t *testing.T) {
 	cfg := testConfig(vfs.NewMem())
 	cfg.CloseTimeout = 20 * time.Millisecond
 	st, err := local.Open(cfg)
@@ -483,8 +483,8 @@ func (o *onCreate) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error
 	return o.FS.Create(name, c)
 }
 
-// TestLogLevels checks that messages from Pebble are only logged at level debug.
-func TestLogLevels(t *testing.T) {
+// TestPebbleMessagesAreLoggedAtDebugLevel checks that messages from Pebble are only logged at level debug.
+func TestPebbleMessagesAreLoggedAtDebugLevel(t *testing.T) {
 	var out lockedBuffer
 	cfg := testConfig(vfs.NewMem())
 	cfg.Logger = slog.New(slog.NewTextHandler(&out, nil))

@@ -37,7 +37,7 @@ type RepairReport struct {
 	Damaged  []*pebbledb.DamageError // damaged tables
 	Lost     []LostRange             // ranges of keys that these tables have lost
 	Rows     int                     // number of rows that can be read
-	Kept     string                  // folder of the damaged store, if it was replaced
+	Kept     string                  // directory of the damaged store, if it was replaced
 }
 
 // Lossy reports whether data is lost.
@@ -62,7 +62,7 @@ func Repair(cfg Config, o RepairOptions) (*RepairReport, error) {
 	return r, nil
 }
 
-// repairable locks the folder and returns a store for Repair.
+// repairable locks the directory and returns a store for Repair.
 func repairable(cfg Config) (*Store, error) {
 	cfg = cfg.withDefaults()
 	st := &Store{cfg: cfg, log: cfg.Logger, closed: make(chan struct{})}

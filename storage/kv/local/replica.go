@@ -19,9 +19,9 @@ import (
 
 // The methods of this file make a store the state of a replicated log. Commit must not be used together with them.
 
-// Apply applies the entry at a position of a shard's log; a nil batch only moves the position. The entry is durable in the
-// log, so it is shown at once and not synced. Watchers share its keys and values, so nobody may change them afterwards.
-// The errors are those of [fsm.Machine.Apply].
+// Apply applies the entry at a position of a shard's log; a nil batch only moves the position. The entry is durable in
+// the log, so its changes are visible at once and are not synced. Watchers share the keys and values of b, so nobody
+// may change them afterwards. The errors are those of [fsm.Machine.Apply].
 func (st *Store) Apply(ctx context.Context, s kv.Shard, b *kv.Batch, position uint64) (kv.Index, error) {
 	sh, err := st.enter(s)
 	if err != nil {

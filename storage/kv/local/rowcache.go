@@ -56,7 +56,7 @@ import (
 // # Simpler ways, and why they fail
 //
 // Removing the keys without the counter is not enough. A read between the removal and the moment at which Pebble shows
-// the write would cache the old value for good. TestReadDuringWrite makes exactly that read.
+// the write would cache the old value for good. TestReadDuringWriteCachesNoOldValue makes exactly that read.
 //
 // The first design had only Pebble's block cache. That cache saves reading and decompressing blocks, but not the
 // search. The change that added the row cache made HEAD 1.19 times as fast; without the cache it had 0.95 of the
@@ -149,7 +149,7 @@ type cachedReader struct {
 
 	filter     atomic.Pointer[keyFilter] // nil if there is none; a write adds its keys before Pebble applies it
 	absent     atomic.Int64              // reads from Pebble that have found nothing
-	lastAbsent atomic.Bool               // the last one has
+	lastAbsent atomic.Bool               // the last read from Pebble found nothing
 }
 
 // nopCloser comes with the values from the cache.

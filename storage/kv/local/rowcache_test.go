@@ -13,7 +13,7 @@ import (
 
 // A read that comes after a write has begun, and before Pebble shows it, must not leave the old value in the cache. That
 // moment is too short for a test of the whole store.
-func TestReadDuringWrite(t *testing.T) {
+func TestReadDuringWriteCachesNoOldValue(t *testing.T) {
 	db, err := pebble.Open("db", &pebble.Options{FS: vfs.NewMem()})
 	if err != nil {
 		t.Fatal(err)

@@ -41,7 +41,7 @@ import (
 )
 
 var (
-	// ErrLocked means that the folder is open, in this process or in another one.
+	// ErrLocked means that the directory is open, in this process or in another one.
 	ErrLocked = errors.New("local: store is in use by another process")
 	// ErrDamaged means that a file of the store has lost durable data. The error is a *pebbledb.DamageError. Nothing was
 	// changed.

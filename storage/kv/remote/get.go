@@ -12,14 +12,15 @@ import (
 )
 
 const (
-	// maxShared is the number of other Gets that one call takes along.
+	// maxShared is the maximum number of other Gets that share one call.
 	maxShared = 64
-	// maxQueued is how long a Get waits for the call of another, whose server may be lost.
+	// maxQueued is how long a Get waits for the call of another Get, whose server may be lost.
 	maxQueued = 250 * time.Millisecond
 )
 
-// getQueue lets concurrent Gets of a shard share calls, so that a busy member needs few calls and connections. The one that has
-// the turn also asks for the keys of those that wait. They have begun before its call, so the answers are current for them.
+// getQueue lets concurrent Gets of a shard share calls, so that a busy node needs few calls and connections. The Get
+// whose turn it is also requests the keys of the waiting Gets. They began before that call, so the response is current
+// for them too.
 type getQueue struct {
 	turn chan struct{}
 
@@ -29,7 +30,7 @@ type getQueue struct {
 
 type get struct {
 	key      []byte
-	response chan gotten // has room for one
+	response chan gotten // capacity 1
 }
 
 type gotten struct {
@@ -51,7 +52,8 @@ func (q *getQueue) remove(g *get) {
 	delete(q.waiting, g)
 }
 
-// take removes Gets from the queue, and appends their keys to a request. If it brings no answer, they ask for themselves.
+// take removes Gets from the queue, and appends their keys to a request. If the response lacks their values, those Gets
+// make calls of their own.
 func (q *getQueue) take(m peer.Message) (_ peer.Message, taken []*get) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -90,7 +92,7 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 		}
 		d := &peer.Decoder{Rest: response}
 		got.Value, got.err = decodeValue(d, decodeStatus(d))
-		for ; len(others) > 0 && len(d.Rest) > 0; others = others[1:] { // the version before answers only for the first key
+		for ; len(others) > 0 && len(d.Rest) > 0; others = others[1:] { // an older version responds only for the first key
 			if v, err := decodeValue(d, decodeStatus(d)); err == nil || errors.Is(err, kv.ErrNotFound) {
 				others[0].response <- gotten{v, err}
 			}
@@ -100,7 +102,7 @@ func (st *Store) Get(ctx context.Context, s kv.Shard, key []byte) (kv.Value, err
 	return got.Value, err
 }
 
-// get answers for the keys of a request in turn, until one fails or the answer is large.
+// get reads the keys of a request in turn, until a read fails or the response is large.
 func (sv server) get(ctx context.Context, s kv.Shard, d *peer.Decoder) (response peer.Message) {
 	ctx, cancel := context.WithTimeout(ctx, sv.timeout)
 	defer cancel()

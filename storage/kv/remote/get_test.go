@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// Every third key is absent. With large values, an answer has no room for all keys.
+// Every third key is absent. With large values, not all keys fit in one response.
 func TestConcurrentGetsShareCalls(t *testing.T) {
 	const keys = 90
 	for _, size := range []int{1, 200 << 10} {

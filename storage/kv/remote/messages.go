@@ -12,29 +12,30 @@ import (
 // method is the method of all calls by which a compute-only node uses the store.
 const method peer.Method = 12
 
-// A request is one of these numbers, the shard, and the fields of the operation. An answer is a status, and then its fields or
-// the text of the error.
+// A request is one of these numbers, the shard, and the fields of the operation. A response is a status, and then its
+// fields or the text of the error.
 const (
 	opCommit = 1 // batch -> index; or 0 and the condition that failed
 	opGet    = 2 // keys -> revision and data of the first; then a status and these fields for some more
 	opIndex  = 3 // -> index
 	opView   = 4 // -> index; then the call goes on with frames of opGet and opScan, without a shard, until an empty one
 	opScan   = 5 // see scan
-	opEvents = 6 // index, milliseconds to wait -> leader of the control shard, members that do not answer, events
+	opEvents = 6 // index, milliseconds to wait -> leader of the control shard, nodes that do not respond, events
 )
 
-// pageLen is the size after which an answer gets no further row or event.
+// pageLen is the size at which no further row or event is added to a response.
 const pageLen = 1 << 20
 
 var (
-	// errTryAnother means that a server has changed nothing, and that another one may be able to answer.
-	errTryAnother = errors.New("the server cannot answer")
-	// errAbandoned means that a call was broken off because another server was chosen.
+	// errTryAnother means that a server has changed nothing, and that another server may be able to serve the request.
+	errTryAnother = errors.New("the server cannot serve the request")
+	// errAbandoned means that a call was aborted because another server was chosen.
 	errAbandoned = errors.New("another server was chosen")
 	errOther     = errors.New("error of the server")
 )
 
-// statuses returns the errors that keep their meaning in an answer. The status is the position in the list plus one; 0 is success.
+// statuses returns the errors that keep their identity in a response. The status is the position in the list plus one;
+// 0 is success.
 func statuses() []error {
 	return []error{
 		kv.ErrUnknownOutcome, errTryAnother, kv.ErrNotFound, kv.ErrCompacted, kv.ErrTooLarge, kv.ErrNoShard, kv.ErrNoSpace, kv.ErrInvalid,
@@ -48,7 +49,7 @@ func request(op uint64, s kv.Shard) peer.Message {
 
 func success() peer.Message { return make(peer.Message, 1, 64) }
 
-// orFailure returns m, or the answer for err if that is not nil.
+// orFailure returns m, or the response for err if err is not nil.
 func orFailure(m peer.Message, err error) peer.Message {
 	if err == nil {
 		return m
@@ -70,7 +71,7 @@ type serverError struct {
 func (e *serverError) Error() string { return e.text }
 func (e *serverError) Unwrap() error { return e.kind }
 
-// decodeResponse returns a decoder for the fields of an answer. An error of the call itself is an errTryAnother.
+// decodeResponse returns a decoder for the fields of a response. An error of the call itself is an errTryAnother.
 func decodeResponse(response []byte, err error) (*peer.Decoder, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %v", errTryAnother, err)
@@ -138,7 +139,8 @@ func decodeEvent(d *peer.Decoder) kv.Event {
 	return e
 }
 
-// scan asks for a page of rows. The answer has the key, revision and data of each, and an empty key if the bounds are reached.
+// scan requests a page of rows. The response has the key, revision and data of each row, and an empty key if the bounds
+// are reached.
 type scan struct {
 	kv.ScanOptions
 	from     []byte // the page has the keys from this one on, or those before it; if empty, it begins at a bound

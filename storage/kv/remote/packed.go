@@ -14,7 +14,7 @@ const (
 	keptPacked = 4 << 20 // bytes of compressed events that a server keeps
 )
 
-// packer compresses large events once for all members that ask for them. The rows of one commit are much alike.
+// packer compresses large events once for all nodes that ask for them. The rows of one commit are much alike.
 type packer struct {
 	mu    sync.Mutex
 	kept  map[eventID][]byte

@@ -29,7 +29,7 @@ var flags = func() *kvtest.Flags {
 	return f
 }()
 
-// cluster is the store of the member "client", with its servers.
+// cluster is the store of the node "client", with its servers.
 type cluster struct {
 	*remote.Store
 	net     peertest.Network
@@ -153,7 +153,7 @@ func inThree(t *testing.T, f func(*testing.T, *cluster)) {
 }
 
 // Large events are sent compressed: the first watcher gets them from the store, and the second from the server's cache.
-func TestLargeEvents(t *testing.T) {
+func TestLargeEventsReachAllWatchers(t *testing.T) {
 	c, err := openOne(vfs.NewMem())
 	testutil.Must(t, err)
 	defer c.Close()
@@ -225,9 +225,9 @@ func TestIteratorCrossesPages(t *testing.T) {
 	testutil.Must(t, it.Close())
 }
 
-func TestServerWithoutAMajorityIsLeft(t *testing.T) {
+func TestClientLeavesAServerWithoutAMajority(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
-		for _, s := range c.servers { // as on all members of a cluster, something watches
+		for _, s := range c.servers { // as on all nodes of a cluster, something watches
 			w, err := s.Watch(t.Context(), kv.Control, 0)
 			testutil.Must(t, err)
 			defer w.Close()
@@ -241,14 +241,14 @@ func TestServerWithoutAMajorityIsLeft(t *testing.T) {
 			t.Fatalf("after %v: event %+v, %v", time.Since(began), e, err)
 		}
 		if v, err := c.Get(t.Context(), kv.Control, []byte("meanwhile")); err != nil || v.Revision != index {
-			t.Fatalf("got %+v, %v", v, err)
+			t.Fatalf("Get returned %+v, %v; want revision %d", v, err, index)
 		}
 		put(t, c, "after")
 	})
 }
 
-// A commit whose answer is lost is not sent again, and a view does not go on with the data of another server.
-func TestLostServer(t *testing.T) {
+// A commit whose response is lost is not sent again, and a view does not continue with the data of another server.
+func TestLostServerRepeatsNoCommitAndEndsViews(t *testing.T) {
 	inThree(t, func(t *testing.T, c *cluster) {
 		v, err := c.View(t.Context(), kv.Control)
 		testutil.Must(t, err)

@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Serve lets other members use a replica. If a read waits longer than patience for a majority, its caller tries another server.
+// Serve lets other nodes use a replica. If a read waits longer than timeout for a majority, its caller tries another
+// server.
 func Serve(node *peer.Node, store *replicated.Store, timeout time.Duration) {
 	node.Handle(method, server{node, store, timeout, &packer{kept: map[eventID][]byte{}}}.serve)
 }
@@ -47,14 +48,14 @@ func (sv server) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 		return sv.view(ctx, c, s)
 	case opEvents:
 		if after, wait := kv.Index(d.Uint()), time.Duration(d.Uint())*time.Millisecond; d.Err == nil {
-			pack := d.Bool() // the version before does not ask for it
+			pack := d.Bool() // an older version does not request compression
 			return orFailure(sv.events(ctx, c, s, after, min(wait, time.Minute), pack)), nil
 		}
 	}
 	return nil, errors.Join(fmt.Errorf("operation %d on records is not known", op), d.Err)
 }
 
-// unable turns the errors that are about this member into errTryAnother.
+// unable turns the errors that are about this node into errTryAnother.
 func unable(err error) error {
 	for _, e := range []error{kv.ErrUnavailable, kv.ErrClosed, kv.ErrFailed, context.Canceled, context.DeadlineExceeded} {
 		if errors.Is(err, e) {
@@ -71,7 +72,7 @@ func (sv server) catchUp(ctx context.Context, s kv.Shard) error {
 }
 
 func (sv server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Message, error) {
-	if sv.store.Leader(s) == "" { // Commit would wait for one until the caller has given up
+	if sv.store.Leader(s) == "" { // Commit would wait for a leader until the caller has given up
 		return nil, unable(kv.ErrUnavailable)
 	}
 	res, err := sv.store.Commit(ctx, s, b)
@@ -83,7 +84,7 @@ func (sv server) commit(ctx context.Context, s kv.Shard, b *kv.Batch) (peer.Mess
 
 // events returns the events after an index, and waits for the first one. Without a time to wait it only checks the index.
 func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.Index, wait time.Duration, pack bool) (peer.Message, error) {
-	if after > sv.store.Index(s) { // the caller has it from another server
+	if after > sv.store.Index(s) { // the caller has the index from another server
 		if err := sv.catchUp(ctx, s); err != nil {
 			return nil, err
 		}
@@ -107,7 +108,7 @@ func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.
 	if size > 0 {
 		err = nil
 	} else if errors.Is(err, context.DeadlineExceeded) {
-		err = sv.catchUp(ctx, s) // a member that is cut off sees no events either
+		err = sv.catchUp(ctx, s) // a node that is cut off sees no events either
 	} else {
 		err = unable(err)
 	}
@@ -126,7 +127,7 @@ func (sv server) events(ctx context.Context, c *peer.Conn, s kv.Shard, after kv.
 	return m, err
 }
 
-// view answers the reads of a view until its caller ends it or is gone.
+// view serves the reads of a view until its caller closes the view or disconnects.
 func (sv server) view(ctx context.Context, c *peer.Conn, s kv.Shard) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, sv.timeout)
 	v, err := sv.store.View(ctx, s)

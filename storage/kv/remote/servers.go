@@ -9,17 +9,18 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// avoidFor is how long a server that has failed a call is not chosen for being the leader.
+// avoidFor is how long a server that has failed a call is not preferred, even if it is the leader.
 const avoidFor = 5 * time.Second
 
-// servers chooses the member that gets all calls. The leader of the control shard is best, because it need not ask another.
+// servers chooses the node that gets all calls. The leader of the control shard is best, because it need not ask
+// another node.
 type servers struct {
 	node *peer.Node
 
 	mu      sync.Mutex
 	ids     []string
 	chosen  string
-	choice  context.Context // done when another one is chosen
+	choice  context.Context // done when another server is chosen
 	end     context.CancelFunc
 	avoided map[string]time.Time // when they failed
 }
@@ -52,7 +53,7 @@ func (s *servers) afterChange(id string, f func()) (stop func() bool) {
 	return context.AfterFunc(s.choice, f)
 }
 
-// avoid chooses another server than one that has failed.
+// avoid switches from a server that has failed to another server.
 func (s *servers) avoid(id string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -64,7 +65,7 @@ func (s *servers) avoid(id string) {
 	}
 }
 
-// prefer chooses the leader if it answers.
+// prefer chooses the leader if it responds.
 func (s *servers) prefer(leader string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -73,7 +74,7 @@ func (s *servers) prefer(leader string) {
 	}
 }
 
-// next chooses the next server that answers, or else just the next one.
+// next chooses the next server that responds. If none responds, it chooses the next server in the list.
 func (s *servers) next() {
 	after := slices.Index(s.ids, s.chosen) + 1
 	if order := slices.Concat(s.ids[after:], s.ids[:after]); len(order) > 0 {

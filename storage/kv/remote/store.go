@@ -1,19 +1,19 @@
-// Package remote implements the store for a member that has no replica. It passes each read and commit to a member that has
-// one, which calls [Serve].
+// Package remote implements the store for a node that has no replica. It forwards each read and commit to a server: a
+// node that has a replica and calls [Serve].
 //
 // # Guarantees
 //
-// It has the guarantees of package kv. In particular:
+// The store has the guarantees of package kv. In particular:
 //
 //   - A commit is sent again only when it is known to have failed. If its server is lost meanwhile, the outcome is unknown.
 //   - Reads and watches go on with another server when one is lost or has no majority. A view ends with its server.
-//   - Concurrent Gets share calls. One may wait up to 250 ms for the call of another.
-//   - Watchers share the events that they fetch. While commits follow each other closely, those of other members arrive up to
-//     50 ms late.
+//   - Concurrent Gets share calls. A Get may wait up to 250 ms for the call of another Get.
+//   - Watchers share the events that they fetch. While commits follow each other closely, those of other nodes arrive
+//     up to 50 ms late.
 //
 // # Dependencies
 //
-// The package does not know which members have replicas until [Store.SetServers] says so.
+// The package does not know which nodes have replicas until [Store.SetServers] says so.
 package remote
 
 import (
@@ -69,10 +69,10 @@ func Open(cfg Config) *Store {
 	return st
 }
 
-// SetServers says which members have replicas.
+// SetServers says which nodes have replicas.
 func (st *Store) SetServers(ids []string) { st.servers.set(ids) }
 
-// Silent reports whether a member did not answer the server when that last sent events.
+// Silent reports whether a node was unreachable for the server when the server last sent events.
 func (st *Store) Silent(id string) bool { return slices.Contains(*st.silent.Load(), id) }
 
 // check returns an error if a call must not begin.
@@ -116,7 +116,7 @@ func (st *Store) retry(ctx context.Context, s kv.Shard, f func(ctx context.Conte
 	}
 }
 
-// read makes a call that changes nothing, and returns a decoder for the answer.
+// read makes a call that changes nothing, and returns a decoder for the response.
 func (st *Store) read(ctx context.Context, s kv.Shard, request []byte) (d *peer.Decoder, err error) {
 	err = st.retry(ctx, s, func(ctx context.Context, server string) error {
 		d, err = decodeResponse(st.cfg.Node.Call(ctx, server, method, request))
@@ -174,7 +174,7 @@ func (st *Store) Index(ctx context.Context, s kv.Shard) (kv.Index, error) {
 // Shards implements kv.Store.
 func (st *Store) Shards() int { return st.cfg.Shards }
 
-// Usage implements kv.Store. It counts the calls of this member.
+// Usage implements kv.Store. It counts the calls of this node.
 func (st *Store) Usage() kv.Usage {
 	if st.life.Err() != nil {
 		return kv.Usage{}

@@ -59,7 +59,7 @@ func (v *view) open(ctx context.Context, server string, s kv.Shard) (err error) 
 	return err
 }
 
-// exchange sends a frame and returns the answer. The caller must hold mu.
+// exchange sends a frame and returns the response. The caller must hold mu.
 func (v *view) exchange(frame []byte) (response []byte, err error) {
 	if v.err != nil {
 		return nil, v.err
@@ -97,7 +97,7 @@ func (v *view) Scan(o kv.ScanOptions) kv.Iterator {
 	return &iterator{v: v, bounds: kv.ScanOptions{Lower: bytes.Clone(o.Lower), Upper: bytes.Clone(o.Upper)}, at: -1}
 }
 
-// Close returns the error of a read that has lost the server, in case its caller has taken that for a missing key.
+// Close returns the error of a read that has lost the server, in case the caller mistook that error for a missing key.
 func (v *view) Close() error {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -151,7 +151,7 @@ func (it *iterator) fetch(from []byte, backward bool) bool {
 		slices.Reverse(it.rows)
 		it.lower, it.upper = rest, s.from
 	case len(rest) > 0:
-		it.lower, it.upper = s.from, append(rest, 0) // it has no capacity, so this is a copy
+		it.lower, it.upper = s.from, append(rest, 0) // rest has no spare capacity, so append copies it
 	default:
 		it.lower, it.upper = s.from, nil
 	}

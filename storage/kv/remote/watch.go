@@ -14,11 +14,11 @@ import (
 const (
 	// gather is the time between two calls for events. So a busy shard costs its server few calls, whatever its rate.
 	gather = 50 * time.Millisecond
-	// keptResponses is the number of answers that a feed keeps for watchers that are slower than others.
+	// keptResponses is the number of responses that a feed keeps for watchers that are slower than others.
 	keptResponses = 16
 )
 
-// feed lets the watchers of a shard share their calls. The one that has the turn fetches the next events for all.
+// feed lets the watchers of a shard share their calls. The watcher whose turn it is fetches the next events for all.
 type feed struct {
 	st       *Store
 	shard    kv.Shard
@@ -29,7 +29,7 @@ type feed struct {
 
 	mu        sync.Mutex
 	responses [][]kv.Event  // none is empty, and there is no gap between them
-	grown     chan struct{} // closed and replaced when an answer is added
+	grown     chan struct{} // closed and replaced when a response is added
 }
 
 func newFeed(st *Store, s kv.Shard) *feed {
@@ -52,7 +52,7 @@ func (f *feed) call(ctx context.Context, after kv.Index, wait time.Duration) (ev
 	err = f.st.retry(ctx, f.shard, func(ctx context.Context, server string) error {
 		calling, cancel := context.WithCancel(ctx)
 		defer cancel()
-		defer f.st.servers.afterChange(server, cancel)() // it may be cut off from the others
+		defer f.st.servers.afterChange(server, cancel)() // the server may be cut off from the other nodes
 		d, err := decodeResponse(f.st.cfg.Node.Call(calling, server, method, m))
 		if err != nil && calling.Err() != nil && ctx.Err() == nil {
 			return errAbandoned
@@ -164,7 +164,7 @@ type watcher struct {
 	close   func()
 }
 
-// Next outlasts a time without a server, as the watcher of a replica does.
+// Next keeps waiting while no server is reachable, as the watcher of a replica does.
 func (w *watcher) Next(ctx context.Context) (e kv.Event, err error) {
 	if len(w.pending) == 0 {
 		waiting, cancel := context.WithCancel(ctx)

@@ -21,18 +21,18 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// withThree runs f with a cluster of three members and one shard.
+// withThree runs f with a cluster of three nodes and one shard.
 func withThree(t *testing.T, f func(t *testing.T, c *cluster)) {
 	synctest.Test(t, func(t *testing.T) { f(t, newCluster(t, 1, 1, "a", "b", "c")) })
 }
 
-func TestGrowingKeepsWhatWasBeforeTheLog(t *testing.T) {
+func TestNewNodesGetRowsThatPredateTheLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, 1)
 		c.disks["a"] = vfs.NewCrashableMem()
 		alone, err := openLocal(c.disks["a"], "a/state", 2)
 		testutil.Must(c.t, err)
-		value := strings.Repeat("x", 10_000) // together several tables
+		value := strings.Repeat("x", 10_000) // together, the values fill several tables
 		for i := range 100 {
 			testutil.Must(c.t, put(alone, 1, fmt.Sprint(i), value))
 		}
@@ -119,7 +119,7 @@ func TestLargeCommandsAreCompressedOnlyIfAllowed(t *testing.T) {
 	})
 }
 
-func TestMinorityRefuses(t *testing.T) {
+func TestMinorityRefusesReadsAndWrites(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
 		c.want("a", 0, "k", 1)
@@ -169,7 +169,8 @@ func TestWriteWaitsForReadLeases(t *testing.T) {
 	}
 }
 
-// An election that fails can leave one member with a later term. It then follows no leader until there is another election.
+// A failed election can leave one node with a later term. That node then follows no leader until there is another
+// election.
 func TestNodeWithALaterTermRejoinsAQuietShard(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		testutil.Must(c.t, put(c.testNode("a"), 0, "k", 1))
@@ -183,7 +184,7 @@ func TestNodeWithALaterTermRejoinsAQuietShard(t *testing.T) {
 	})
 }
 
-func TestLostHalfIsRefused(t *testing.T) {
+func TestNodeThatLostItsStateOrLogIsRefused(t *testing.T) {
 	for _, half := range []string{"state", "log"} {
 		withThree(t, func(t *testing.T, c *cluster) {
 			c.stop("b")
@@ -195,13 +196,13 @@ func TestLostHalfIsRefused(t *testing.T) {
 	}
 }
 
-func TestLeaderWithABrokenDisk(t *testing.T) {
+func TestLeaderWithABrokenDiskIsReplaced(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		c.testNode("a").broken.Store(true)
 		testutil.Must(c.t, put(c.testNode("b"), 0, "k", 1))
 		c.want("c", 0, "k", 1)
 		if err := c.testNode("a").Err(); !errors.Is(err, kv.ErrFailed) {
-			t.Errorf("the member with the broken disk says %v, want ErrFailed", err)
+			t.Errorf("the node with the broken disk returns %v, want ErrFailed", err)
 		}
 	})
 }
@@ -226,7 +227,7 @@ func TestLeadersAndVotersAreSpread(t *testing.T) {
 			s := c.testNode("a").Status()
 			return s[0].Leader+s[1].Leader+s[2].Leader == "abc"
 		}) {
-			t.Errorf("the shards are %+v, want one leader on each member", c.testNode("a").Status())
+			t.Errorf("the shards are %+v, want one leader on each node", c.testNode("a").Status())
 		}
 	})
 	var nodes []replicated.NodeInfo
@@ -256,7 +257,7 @@ func TestCompareFindsAReplicaThatDiffers(t *testing.T) {
 	})
 }
 
-// Only a and b have a write. Then a is away, and b comes back from a copy that was made before.
+// Only a and b have a write. Then a is unreachable, and b restarts from a copy of its disk that predates the write.
 func TestNodeFromAnOlderCopyElectsNobody(t *testing.T) {
 	for _, ids := range [][]string{{"a", "b", "c"}, {"a", "b"}} {
 		synctest.Test(t, func(t *testing.T) {
@@ -272,13 +273,13 @@ func TestNodeFromAnOlderCopyElectsNobody(t *testing.T) {
 			testutil.Must(c.t, c.start(ids[1:]...))
 			for _, id := range c.ids() {
 				if v, err := c.testNode(id).Get(t.Context(), 1, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
-					t.Fatalf("member %s reads %q, %v; want ErrUnavailable", id, v.Data, err)
+					t.Fatalf("node %s reads %q, %v; want ErrUnavailable", id, v.Data, err)
 				}
 			}
 			testutil.Must(c.t, c.start("a"))
 			c.awaitConvergence()
 			c.want("b", 1, "k", "new")
-			if len(ids) == 3 { // it votes again
+			if len(ids) == 3 { // the restored node votes again
 				c.cutPower("a")
 				c.awaitConvergence()
 				c.want("c", 1, "k", "new")
@@ -287,7 +288,7 @@ func TestNodeFromAnOlderCopyElectsNobody(t *testing.T) {
 	}
 }
 
-// As before, but c has heard nothing of b since the copy.
+// As in the previous test, but c has heard nothing from b since the copy was made.
 func TestCopyWithoutAWitnessElectsNobody(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		testutil.Must(c.t, put(c.testNode("b"), 0, "k", "old"))
@@ -297,12 +298,12 @@ func TestCopyWithoutAWitnessElectsNobody(t *testing.T) {
 		c.cutPower("a", "b")
 		c.disks["b"] = older
 		c.startCopies("b")
-		c.cutPower("b") // it is told only once
+		c.cutPower("b") // b is told only at its first start that its disk is a copy
 		testutil.Must(c.t, c.start("b", "c"))
 		if v, err := c.testNode("c").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 			t.Fatalf("read %q, %v; want ErrUnavailable", v.Data, err)
 		}
-		c.startCopies("a") // now no majority is without a copy
+		c.startCopies("a") // now every majority includes a node whose disk is a copy
 		c.awaitConvergence()
 		c.want("c", 0, "k", "new")
 		time.Sleep(5 * time.Second)
@@ -313,7 +314,7 @@ func TestCopyWithoutAWitnessElectsNobody(t *testing.T) {
 	})
 }
 
-// A writer counts in one shard and then in the other, so at no moment is the second ahead.
+// A writer increments a counter in one shard and then in the other, so the second counter is never ahead of the first.
 func TestPauseShowsOneMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, 1, "a", "b", "c")
@@ -344,7 +345,7 @@ func TestPauseShowsOneMoment(t *testing.T) {
 	})
 }
 
-// One connection to b hangs while a tries to pass its lead to b. Then a loses the lead, and gets it back.
+// One connection to b hangs while a tries to transfer leadership to b. Then a loses leadership, and wins it back.
 func TestLeadershipIsTransferredToANodeWhoseEntriesHang(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		for range 8 {

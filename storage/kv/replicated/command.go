@@ -12,7 +12,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// The formats of commands. A member fails at one that it does not know, because skipping it would make its state differ.
+// The formats of commands. A node fails at a format that it does not know, because skipping the command would make its
+// state differ from that of the other replicas.
 const (
 	commandBegin  = 0 // the first command of a leader; it changes nothing
 	commandBatch  = 1
@@ -30,7 +31,7 @@ type proposalID [2]uint64
 type command struct {
 	format uint64
 	id     proposalID
-	term   uint64 // it counts only in an entry of this term
+	term   uint64 // the command takes effect only in an entry of this term
 	batch  *kv.Batch
 }
 
@@ -38,7 +39,7 @@ func (c command) encode() []byte {
 	return AppendBatch(make(peer.Message, 0, 48).Uint(c.format, c.id[0], c.id[1], c.term), c.batch)
 }
 
-// AppendBatch appends a batch as log entries have it.
+// AppendBatch appends a batch in the encoding of log entries.
 func AppendBatch(m peer.Message, b *kv.Batch) peer.Message {
 	m = slices.Grow(m, 8+b.Len()+12*(len(b.Conds)+len(b.Ops))).Uint(uint64(len(b.Conds)))
 	for _, c := range b.Conds {
@@ -54,11 +55,11 @@ func AppendBatch(m peer.Message, b *kv.Batch) peer.Message {
 // packer compresses commands.
 type packer struct {
 	buffers sync.Pool // of *[]byte
-	plain   sync.Map  // by the address of a compressed command that is being committed: what it has
+	plain   sync.Map  // uncompressed commands that are being committed, by the address of their compressed form
 }
 
-// pack compresses a large command of the control shard, whose rows are much alike, if all members can read that. The caller
-// must call done when the command is applied or has failed.
+// pack compresses a large command of the control shard, whose rows are much alike, if all nodes can read compressed
+// commands. The caller must call done when the command is applied or has failed.
 func (g *group) pack(data []byte) (packed []byte, done func()) {
 	compress := g.st.cfg.Compress
 	if g.shard != kv.Control || len(data) < minPacked || len(data) > messageLen || compress == nil || !compress() {
@@ -76,7 +77,8 @@ func (g *group) pack(data []byte) (packed []byte, done func()) {
 	return packed, func() { p.plain.Delete(&packed[0]) }
 }
 
-// unpacked spares the leader the work of decompressing an entry that it has just compressed. It returns others as they are.
+// unpacked spares the leader the work of decompressing an entry that it has just compressed. Other entries are returned
+// unchanged.
 func (p *packer) unpacked(e *raft.Log) *raft.Log {
 	if len(e.Data) > 0 && e.Data[0] == commandPacked {
 		if data, ok := p.plain.Load(&e.Data[0]); ok {

@@ -14,13 +14,14 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-var errNoResponse = errors.New("no majority has answered in time")
+var errNoResponse = errors.New("no majority has responded in time")
 
-// proposal is a commit of this member that waits for its log entry. The member learns the result when it applies the entry.
-// If it applies an entry of a later term first, the proposal can never count, and it is safe to make a new one.
+// proposal is a commit of this node that waits for its log entry. The node learns the result when it applies the entry.
+// If the node applies an entry of a later term first, the proposal can never take effect, and it is safe to propose the
+// commit again.
 type proposal struct {
 	term   uint64
-	done   chan outcome // has the first outcome
+	done   chan outcome // receives the first outcome
 	cancel context.CancelFunc
 }
 
@@ -90,7 +91,7 @@ func (g *group) propose(ctx context.Context, c command) outcome {
 	case <-ctx.Done():
 		return outcome{err: fmt.Errorf("%w: shard %d: %w", kv.ErrUnknownOutcome, g.shard, context.Cause(ctx))}
 	case <-g.st.life.Done():
-		return outcome{err: fmt.Errorf("%w: this member has stopped", kv.ErrUnknownOutcome)}
+		return outcome{err: fmt.Errorf("%w: this node has stopped", kv.ErrUnknownOutcome)}
 	}
 }
 
@@ -111,12 +112,13 @@ func (g *group) unregister(id proposalID) {
 	delete(g.proposals, id)
 }
 
-// abandonProposals is called before a snapshot is imported, which may include their entries.
+// abandonProposals ends all proposals with an unknown outcome. It is called before a snapshot is imported, because the
+// snapshot may include their entries.
 func (g *group) abandonProposals() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, p := range g.proposals {
-		p.finish(outcome{err: fmt.Errorf("%w: this member has fallen behind", kv.ErrUnknownOutcome)})
+		p.finish(outcome{err: fmt.Errorf("%w: this node has fallen behind", kv.ErrUnknownOutcome)})
 	}
 }
 
@@ -149,7 +151,7 @@ func (g *group) servePropose(ctx context.Context, d *peer.Decoder) ([]byte, erro
 	return peer.Message{}.Bool(errors.Is(err, errNotLeader)).Uint(position), nil
 }
 
-// append adds a command to the log, if this member leads the term, and waits until it is committed.
+// append adds a command to the log, if this node leads the term, and waits until it is committed.
 func (g *group) append(ctx context.Context, term uint64, data []byte) error {
 	l := g.leading.Load()
 	if l == nil || l.term != term || !l.ready.Load() || g.paused() {
@@ -168,8 +170,8 @@ func (g *group) append(ctx context.Context, term uint64, data []byte) error {
 	return err
 }
 
-// machine implements raft.FSM. As a raft.ConfigurationStore it also sees the entries that change the members, so the
-// position of the state reaches every commit index after the first command of a term.
+// machine implements raft.FSM. As a raft.ConfigurationStore it also sees the entries that change the group's
+// configuration, so the position of the state reaches every commit index after the first command of a term.
 type machine struct{ *group }
 
 func (m machine) Apply(e *raft.Log) any {
@@ -231,7 +233,7 @@ func (g *group) advance(position uint64) {
 	g.moved.notify()
 }
 
-// The snapshots that the library sees have no data; see snapshot.go.
+// The snapshots that the Raft library sees have no data; see snapshot.go.
 func (m machine) Snapshot() (raft.FSMSnapshot, error) { return m, m.st.Err() }
 func (m machine) Persist(raft.SnapshotSink) error     { return nil }
 func (m machine) Release()                            {}

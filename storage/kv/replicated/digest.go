@@ -12,15 +12,16 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// digest is the hash of a replica at the entry that has asked for it.
+// digest is the hash of a replica at the log entry that requested the hash.
 type digest struct {
 	id   proposalID
 	done chan struct{}
-	sum  string // or why there is none
+	sum  string // the hash, or the reason why there is none
 }
 
-// Compare makes the members hash their replicas of a shard at the same log entry. It returns the members by their hash, so
-// more than one entry means that replicas differ or cannot be read. Members that are away or far behind are left out.
+// Compare makes the nodes hash their replicas of a shard at the same log entry. It returns the nodes grouped by hash,
+// so more than one map entry means that replicas differ or cannot be read. Nodes that are unreachable or far behind are
+// left out.
 func (st *Store) Compare(ctx context.Context, s kv.Shard) (map[string][]string, error) {
 	g, err := st.group(ctx, s)
 	if err != nil {
@@ -80,7 +81,7 @@ func (g *group) serveDigest(ctx context.Context, id proposalID) ([]byte, error) 
 	err := g.catchUp(ctx)
 	d := g.digest.Load()
 	if err != nil || d == nil || d.id != id {
-		return nil, errors.New("this member has no such digest")
+		return nil, errors.New("this node has no such digest")
 	}
 	select {
 	case <-d.done:

@@ -13,11 +13,12 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// After a split vote the library waits one to two times Config.Election. So the followers of a silent leader become candidates
-// one after the other, and of two that meet only one gets the other's pre-vote. None of this is needed for safety.
+// After a split vote the Raft library waits one to two times Config.Election. To avoid split votes, the followers of a
+// silent leader become candidates one after the other, and of two simultaneous candidates only one gets the other's
+// pre-vote. None of this is needed for safety.
 
-// watchLeaders starts an election as soon as a leader was silent for too long. The library looks so rarely that it may take
-// three times as long.
+// watchLeaders starts an election as soon as a leader has been silent for too long. The Raft library checks so rarely
+// that it may take three times as long to notice.
 func (st *Store) watchLeaders() {
 	for pause := time.Duration(0); peer.Sleep(st.life, pause); {
 		if err := errors.Join(st.cfg.State.Err(), st.cfg.Log.Err()); err != nil {
@@ -38,7 +39,8 @@ func (st *Store) watchLeaders() {
 	}
 }
 
-// electionTimeout returns how long a leader may be silent before this member becomes a candidate. Another voter is first in each shard.
+// electionTimeout returns how long a leader may be silent before this node becomes a candidate. The voter with the
+// shortest timeout differs from shard to shard.
 func (g *group) electionTimeout(leader string) time.Duration {
 	others := slices.DeleteFunc(g.voters(), func(id string) bool { return id == leader })
 	at := slices.Index(others, g.st.id)
@@ -48,15 +50,17 @@ func (g *group) electionTimeout(leader string) time.Duration {
 	return g.st.cfg.Election + time.Duration((at+int(g.shard))%len(others))*g.st.cfg.Election/10
 }
 
-// checkLeader makes a follower look at once whether its leader is silent, which it does when its timeout gets shorter.
+// checkLeader makes the Raft library check at once whether the leader is silent. The library does that whenever its
+// heartbeat timeout is shortened.
 func (g *group) checkLeader() {
 	c := g.raft.ReloadableConfig()
 	for _, c.HeartbeatTimeout = range []time.Duration{g.st.cfg.Election - 1, g.st.cfg.Election} {
-		_ = g.raft.ReloadConfig(c) // both are valid
+		_ = g.raft.ReloadConfig(c) // both timeouts are valid
 	}
 }
 
-// observe ends the wait for an answer from a leader that was given up. It is a raft.FilterFn that lets nothing pass.
+// observe cancels the pending request for a read point when the leader changes. It is a raft.FilterFn that filters out
+// every observation.
 func (g *group) observe(o *raft.Observation) bool {
 	if _, changed := o.Data.(raft.LeaderObservation); changed {
 		if cancel := g.reading.cancel.Load(); cancel != nil {
@@ -66,17 +70,18 @@ func (g *group) observe(o *raft.Observation) bool {
 	return false
 }
 
-// campaign remembers the last pre-vote that this member has asked for, and the last that it has granted.
+// campaign remembers the last pre-vote that this node has requested, and the last pre-vote that it has granted.
 type campaign struct {
 	mu        sync.Mutex
 	own       *raft.RequestPreVoteRequest
 	requested time.Time
-	favored   string // the candidate
+	favored   string // the candidate that was granted the last pre-vote
 	granted   time.Time
 }
 
-// giveWay leaves time to the candidate that has just got this member's pre-vote, unless it is the given one. It reports
-// whether the term is still the same. The caller holds campaign.mu, which is unlocked during the wait.
+// giveWay waits so that the candidate that has just got this node's pre-vote can finish its election. It does not wait
+// if that is the given candidate. It reports whether the term is still the same. The caller holds campaign.mu, which is
+// unlocked during the wait.
 func (g *group) giveWay(candidate string) bool {
 	c, term := &g.campaign, g.raft.CurrentTerm()
 	if wait := g.st.cfg.Election/2 - time.Since(c.granted); wait > 0 && c.favored != candidate {
@@ -87,7 +92,7 @@ func (g *group) giveWay(candidate string) bool {
 	return g.raft.CurrentTerm() == term
 }
 
-// announce is called before this member asks for a pre-vote.
+// announce is called before this node asks for a pre-vote.
 func (g *group) announce(req *raft.RequestPreVoteRequest) {
 	c := &g.campaign
 	c.mu.Lock()
@@ -96,8 +101,8 @@ func (g *group) announce(req *raft.RequestPreVoteRequest) {
 	c.own, c.requested = req, time.Now()
 }
 
-// grants reports whether this member grants a pre-vote that the library would grant. It does not if it has just asked for
-// pre-votes itself and is the better candidate, or if another candidate gets ahead.
+// grants reports whether this node grants a pre-vote that the Raft library would grant. The node refuses if it has just
+// requested pre-votes itself and is the better candidate, or if another candidate starts a new term first.
 func (g *group) grants(req *raft.RequestPreVoteRequest) bool {
 	c := &g.campaign
 	c.mu.Lock()

@@ -36,11 +36,11 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// Messages take longer than one follower waits for the other, so both become candidates.
-func TestCandidatesThatMeetNeedOneElection(t *testing.T) {
+// The network delay is longer than the gap between the followers' election timeouts, so both become candidates.
+func TestSimultaneousCandidatesNeedOneElection(t *testing.T) {
 	withThree(t, func(t *testing.T, c *cluster) {
 		for i := range 20 {
-			time.Sleep(10 * time.Second) // until the lead is passed back
+			time.Sleep(10 * time.Second) // until leadership is transferred back
 			leader, others := c.leader(0)
 			before := c.testNode(leader).Status()[0].Term
 			c.lag.Store(int64(70 * time.Millisecond))

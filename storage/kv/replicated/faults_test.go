@@ -28,16 +28,16 @@ var (
 )
 
 const (
-	faultShards = 4 // so one of three members leads two
+	faultShards = 4 // so that one of three nodes leads two shards
 	faultKeys   = 4
 )
 
-// access is one operation on a key. Every write has a value of its own, and leaves a receipt in the same commit. So the
-// end of a history tells which of the writes with an unknown outcome were applied, and how often.
+// access is one operation on a key. Every write has a unique value, and puts a receipt row in the same commit. So the
+// receipts at the end of a history show which writes with an unknown outcome were applied, and how often.
 type access struct {
 	key         int
 	write, cond bool
-	value, old  string // a conditional write wants old; "" is a missing key
+	value, old  string // old is the value that a conditional write expects; "" is a missing key
 	err         error
 }
 
@@ -79,7 +79,8 @@ func register() porcupine.Model {
 	}
 }
 
-// client uses random members until ctx is done. Every other second it hardly writes, so that followers get leases.
+// client reads and writes through random nodes until ctx is done. Every other second it hardly writes, so that
+// followers get read leases.
 func (c *cluster) client(ctx context.Context, clock *atomic.Int64) (history []porcupine.Operation) {
 	var seen [faultKeys]string
 	for ; ctx.Err() == nil; time.Sleep(rand.N(40 * time.Millisecond)) {
@@ -101,7 +102,7 @@ func (c *cluster) client(ctx context.Context, clock *atomic.Int64) (history []po
 	return history
 }
 
-// fault causes a random fault, lets it last, and ends it. It returns its name.
+// fault injects a random fault, waits, and ends the fault. It returns the name of the fault.
 func (c *cluster) fault() string {
 	last := func() { time.Sleep(time.Duration(c.rng.Int64N(int64(3 * time.Second)))) }
 	ids := c.ids()
@@ -132,7 +133,7 @@ func (c *cluster) fault() string {
 				time.Sleep(time.Duration(c.rng.Int64N(int64(800 * time.Millisecond))))
 			}
 		}},
-		{"older copy", func() { // it meets a member that has missed the same writes, while a third is away
+		{"older copy", func() { // the restored node meets a node that has missed the same writes, while a third is unreachable
 			c.awaitConvergence()
 			c.isolate(ids[1])
 			older := c.disks[ids[0]].CrashClone(vfs.CrashCloneCfg{})
@@ -146,7 +147,7 @@ func (c *cluster) fault() string {
 		}},
 		{"join or removal", func() {
 			if len(ids) == 3 || len(ids) == 4 && c.rng.IntN(2) == 0 {
-				c.join(fmt.Sprint("m", len(c.nodes))) // the next fault meets it half done
+				c.join(fmt.Sprint("m", len(c.nodes))) // the next fault strikes while the join is in progress
 				return
 			}
 			c.awaitConvergence()
@@ -187,9 +188,9 @@ func (c *cluster) judge(history []porcupine.Operation) (byKey [faultKeys][]porcu
 	return byKey
 }
 
-// TestFaults runs clients on all members under random faults. No acknowledged write may be lost, none applied twice or after
-// a refusal, each key must be linearizable, and all members must end with the same rows. A seed repeats the choice of
-// faults, but not the order of goroutines.
+// TestFaults runs clients on all nodes under random faults. No acknowledged write may be lost, none applied twice or
+// after a refusal, each key must be linearizable, and all nodes must end with the same rows. A seed repeats the choice
+// of faults, but not the order of goroutines.
 func TestFaults(t *testing.T) {
 	seed := testutil.Seed(t, uint64(flags.Seed))
 	faults, judged := map[string]int{}, 0

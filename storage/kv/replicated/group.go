@@ -18,10 +18,10 @@ import (
 // retryPause is the time between two attempts to reach a leader or a follower.
 const retryPause = 20 * time.Millisecond
 
-// errNotLeader means that a member does not lead the shard, or not yet. It has done nothing.
+// errNotLeader means that a node does not lead the shard, or not yet. The request had no effect.
 var errNotLeader = errors.New("no leader")
 
-// group is this member's replica of one shard.
+// group is this node's replica of one shard.
 type group struct {
 	st      *Store
 	shard   kv.Shard
@@ -29,22 +29,22 @@ type group struct {
 	started chan struct{} // closed when raft is set
 	log     *logStore
 	inbox   chan raft.RPC
-	futures atomic.Int64 // that somebody waits for
+	futures atomic.Int64 // number of Raft futures that are being waited for
 
 	applied  atomic.Uint64 // position of the state
-	moved    signal        // of applied
-	appended signal        // of entries from a leader
+	moved    signal        // fires when applied advances
+	appended signal        // fires when entries from a leader were appended
 	applying stopwatch
 
-	leading   atomic.Pointer[leadership] // of the last term in which this member was elected
-	committed atomic.Pointer[readPoint]  // the latest that a leader has told
+	leading   atomic.Pointer[leadership] // the last term in which this node was elected
+	committed atomic.Pointer[readPoint]  // the latest commit that a leader has reported
 	reading   reading
 	campaign  campaign
 	packer    packer
 	importing contextMutex
 	digest    atomic.Pointer[digest]
 	outdated  atomic.Bool               // see witness.go
-	owed      atomic.Uint64             // an outdated member was seen to apply its log so far
+	owed      atomic.Uint64             // while outdated: the position that another node saw this node apply
 	resumes   atomic.Pointer[time.Time] // see Pause
 
 	mu        sync.Mutex
@@ -88,7 +88,7 @@ func openGroup(st *Store, s kv.Shard) (*group, error) {
 	return g, nil
 }
 
-// run does the work of a leader whenever this member is one.
+// run does the work of a leader whenever this node leads the shard.
 func (g *group) run() {
 	defer g.shutdown()
 	for {
@@ -109,12 +109,12 @@ func (g *group) run() {
 	}
 }
 
-// leads reports whether this member is the leader of a term that it has seen before the call.
+// leads reports whether this node is the leader of a term that it has seen before the call.
 func (g *group) leads(term uint64) bool {
 	return g.raft.State() == raft.Leader && g.raft.CurrentTerm() == term && g.st.Err() == nil
 }
 
-// leader returns the member that this one takes for the leader; "" if there is none.
+// leader returns the node that this node believes to be the leader; "" if there is none.
 func (g *group) leader() string {
 	_, id := g.raft.LeaderWithID()
 	return string(id)
@@ -131,7 +131,7 @@ func (g *group) voters() (ids []string) {
 	return ids
 }
 
-// await runs f, which waits for a future of the library, until ctx is done or the member stops.
+// await runs f, which waits for a future of the Raft library, until ctx is done or the node stops.
 func (g *group) await(ctx context.Context, f func() error) error {
 	done := make(chan error, 1)
 	g.futures.Add(1)
@@ -154,8 +154,8 @@ func (g *group) await(ctx context.Context, f func() error) error {
 // succeeds reports whether a future of the library ends without an error.
 func (g *group) succeeds(f raft.Future) bool { return g.await(g.st.life, f.Error) == nil }
 
-// shutdown stops the library, which would never answer the futures that it has queued. So it first waits for them: a leader
-// that sends nothing steps down within Config.Election.
+// shutdown stops the Raft library. A stopped library never completes the futures that it has queued, so shutdown first
+// waits for them: a leader that sends nothing steps down within Config.Election.
 func (g *group) shutdown() {
 	for end := time.Now().Add(4 * g.st.cfg.Election); g.futures.Load() > 0 && time.Now().Before(end); {
 		time.Sleep(retryPause)
@@ -184,7 +184,7 @@ func (s *stopwatch) elapsed() time.Duration {
 	return 0
 }
 
-// stalled reports whether this member's disk hangs or is full.
+// stalled reports whether this node's disk hangs or is full.
 func (g *group) stalled() bool {
 	return max(g.applying.elapsed(), g.log.writing.elapsed()) > g.st.cfg.Timeout/5
 }

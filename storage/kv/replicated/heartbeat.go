@@ -11,29 +11,31 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// heartbeats gathers the heartbeats of all groups, so that each member gets them in one call.
+// heartbeats gathers the heartbeats of all groups, so that each node gets them in one call. These calls are sent at a
+// regular interval, the beat.
 type heartbeats struct {
 	mu   sync.Mutex
-	next map[string]*heartbeatBatch // by member
-	last map[string]*heartbeatBatch // that has ended
+	next map[string]*heartbeatBatch // by node
+	last map[string]*heartbeatBatch // the last completed call, by node
 }
 
-// heartbeatBatch is one call. The request has a shard and a term for each heartbeat. The answer has a byte for each, and then the commit
-// indexes and the terms of all shards. A node of kv.FirstVersion appends one more number, which is ignored.
+// heartbeatBatch is one call. The request has a shard and a term for each heartbeat. The response has a byte for each
+// heartbeat, and then the commit indexes and the terms of all shards. A node of kv.FirstVersion appends one more
+// number, which is ignored.
 type heartbeatBatch struct {
 	count  int
 	fields peer.Message
-	done   chan struct{} // closed when the rest is set
+	done   chan struct{} // closed when the fields below are set
 
 	sent      time.Time
 	taken     []byte
-	committed positions // none from the version before
+	committed positions // empty if the node runs an older version
 	terms     positions
 	err       error
 }
 
-// heartbeat sends a heartbeat with the next beat. If it is not taken, the member has another term or is of the version before,
-// and must get a message of its own.
+// heartbeat sends a heartbeat with the next beat. If the heartbeat is not taken, the other node has another term or
+// runs an older version, and must be sent a separate message.
 func (g *group) heartbeat(to string, term uint64) (taken bool, err error) {
 	all := &g.st.heartbeats
 	all.mu.Lock()
@@ -68,15 +70,17 @@ func (g *group) sendHeartbeats(to string, b *heartbeatBatch) {
 	all.last[to] = b
 }
 
-// promptHeartbeats makes the library offer its next heartbeats at once. They wait for the next beat, so no timers of their own
-// wake the process. It acts once for each beat, because the library has a short queue for this.
+// promptHeartbeats makes the Raft library produce its next heartbeats at once. Those heartbeats then wait for the next
+// beat, so the library's own timers do not wake the process. promptHeartbeats acts once for each beat, because the
+// library has a short queue for such requests.
 func (l *leadership) promptHeartbeats() {
 	if n := time.Now().UnixNano() / int64(l.g.st.cfg.Election/4); l.prompted.Swap(n) != n {
 		l.g.raft.VerifyLeader()
 	}
 }
 
-// exchange makes the call of a beat. The terms in the answer prolong the leases of all shards that this member leads.
+// exchange makes the call of a beat. The terms in the response extend the leader leases of all shards that this node
+// leads.
 func (g *group) exchange(ctx context.Context, to string, b *heartbeatBatch) {
 	b.sent = time.Now()
 	d := g.call(ctx, to, append(g.request(opHeartbeats).Uint(uint64(b.count)), b.fields...))
@@ -96,9 +100,9 @@ func (g *group) exchange(ctx context.Context, to string, b *heartbeatBatch) {
 	}
 }
 
-// knows reports whether a member has just said that it has committed all that req would tell it. While nobody writes, the
-// library repeats the commit index of each shard to each member. One with another term must get it: the library ignores the
-// terms in answers to heartbeats.
+// knows reports whether a node has just reported the commit index that req would tell it, so that req need not be sent.
+// While nobody writes, the Raft library repeats the commit index of each shard to each node. A node with another term
+// must still get req, because the library ignores the terms in responses to heartbeats.
 func (g *group) knows(id string, req *raft.AppendEntriesRequest) bool {
 	if len(req.Entries) > 0 {
 		return false

@@ -73,19 +73,22 @@ import (
 // time of a single server. Now one call renews the leases of all shards that two nodes share
 // (docs/decisions/2026-12-26-shared-lease-renewal.md).
 
-// The times of leases. All members must agree on them, so they are no settings.
+// The durations of leases. All nodes must agree on them, so they are not configurable.
 const (
-	// leaseTime is how long a leader may answer reads after a majority has said that it knows no later term.
+	// leaseTime is how long a leader may serve reads after a majority has confirmed that it knows no later term.
 	leaseTime = 150 * time.Millisecond
-	// leaseWait is how long others wait for a lease to end. It is longer because clocks differ in rate.
+	// leaseWait is how long other nodes wait for a lease to end. It is longer than leaseTime because clocks differ in
+	// rate.
 	leaseWait = leaseTime * 9 / 8
 )
 
-// clockStep is the difference between the two clocks above which the wall clock was set.
+// clockStep is the difference between the monotonic clock and the wall clock above which the wall clock is assumed to
+// have been set.
 const clockStep = 5 * time.Millisecond
 
-// remaining returns the time until t by the monotonic clock or the wall clock, whichever is less. The first may stand still
-// while a machine is suspended. If the second was set back, it may hide that, so no time is left.
+// remaining returns the time until t by the monotonic clock or the wall clock, whichever is less. The monotonic clock
+// may stand still while a machine is suspended. A wall clock that was set back may hide such a suspension, so in that
+// case no time is left.
 func remaining(t time.Time) time.Duration {
 	now := time.Now()
 	monotonic, wall := t.Sub(now), t.Round(0).Sub(now)
@@ -108,17 +111,17 @@ type leadership struct {
 
 	prompted atomic.Int64 // number of the last beat; see promptHeartbeats
 
-	lastTransfer time.Time // last attempt to pass the lead on; only group.run uses it
-	sending      sync.Map  // by member: since when entries or a snapshot are being sent to it
+	lastTransfer time.Time // last attempt to transfer leadership; only group.run uses it
+	sending      sync.Map  // by node: since when entries or a snapshot are being sent to it
 
 	mu            sync.Mutex
-	writes        int // in progress
+	writes        int // number of writes in progress
 	written       time.Time
-	termConfirmed map[string]time.Time // by member: it knew no later term at that time
-	granted       map[string]time.Time // when the leases of followers have ended for sure
+	termConfirmed map[string]time.Time // by node: the last time at which it knew no later term
+	granted       map[string]time.Time // by follower: when its read lease has certainly ended
 }
 
-// leadership returns the record of a term that this member has won, or of a later one.
+// leadership returns the record of a term that this node has won, or of a later one.
 func (g *group) leadership(term uint64) *leadership {
 	for {
 		old := g.leading.Load()
@@ -147,7 +150,7 @@ func (g *group) begin(l *leadership) bool {
 		l.awaitOldLeases()
 		l.ready.Store(g.succeeds(g.raft.Apply([]byte{commandBegin}, g.st.cfg.Election)) && g.leads(l.term))
 		g.st.cfg.Logger.Debug("elected", "shard", g.shard, "term", l.term)
-		// Proposals of earlier terms wait for that commit, and followers hear of it only with the next entry.
+		// Proposals of earlier terms wait for that commit, and followers learn of the commit only with the next entry.
 		g.succeeds(g.raft.Apply([]byte{commandBegin}, g.st.cfg.Election))
 	}
 	return l.ready.Load()
@@ -155,8 +158,8 @@ func (g *group) begin(l *leadership) bool {
 
 func (l *leadership) leaderLease() time.Duration { return remaining(l.confirmed.Load().Add(leaseTime)) }
 
-// confirm returns nil if no other leader has committed anything before the call. It does not use raft.VerifyLeader, which
-// counts the answers of members without a vote, and answers to heartbeats that were sent before the call.
+// confirm returns nil if no other leader has committed anything before the call. It does not use raft.VerifyLeader,
+// which counts the responses of nodes that do not vote, and responses to heartbeats that were sent before the call.
 func (l *leadership) confirm(ctx context.Context) error {
 	if l.leaderLease() > leaseTime/2 {
 		return nil
@@ -177,7 +180,7 @@ func (l *leadership) confirm(ctx context.Context) error {
 			responded <- struct{}{}
 		}()
 	}
-	l.recordTerm(l.g.st.id, time.Now()) // it may be the only voter
+	l.recordTerm(l.g.st.id, time.Now()) // this node may be the only voter
 	for left := len(others); l.confirmed.Load().Before(called); left-- {
 		if left == 0 {
 			return errNotLeader
@@ -187,20 +190,21 @@ func (l *leadership) confirm(ctx context.Context) error {
 	return nil
 }
 
-// requestTerms sends a member a beat without heartbeats. The answer confirms this member's terms in all shards.
+// requestTerms sends a node a beat without heartbeats. The response confirms this node's terms in all shards.
 func (l *leadership) requestTerms(id string) {
 	ctx, cancel := context.WithTimeout(l.g.st.life, l.g.st.cfg.Election)
 	defer cancel()
 	b := new(heartbeatBatch)
 	l.g.exchange(ctx, id, b)
-	if _, refused := errors.AsType[peer.RemoteError](b.err); len(b.terms) == 0 && (refused || b.err == nil) { // the version before
+	if _, refused := errors.AsType[peer.RemoteError](b.err); len(b.terms) == 0 && (refused || b.err == nil) { // the node runs an older version
 		if p, err := l.g.progress(id); err == nil && p.term <= l.term {
 			l.recordTerm(id, b.sent)
 		}
 	}
 }
 
-// recordTerm notes that a member knew no later term at some time. That prolongs the lease if it makes a majority.
+// recordTerm notes that a node knew no later term at some time. If that completes a majority, the leader lease is
+// extended.
 func (l *leadership) recordTerm(id string, at time.Time) {
 	voters := l.g.voters()
 	l.mu.Lock()
@@ -220,7 +224,7 @@ func (l *leadership) recordTerm(id string, at time.Time) {
 	}
 }
 
-// grant gives a follower a lease, and returns its length. That is 0 if the shard is being written.
+// grant gives a follower a read lease, and returns its duration, which is 0 if the shard is being written.
 func (l *leadership) grant(follower string) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -231,7 +235,7 @@ func (l *leadership) grant(follower string) time.Duration {
 	return max(l.leaderLease(), 0)
 }
 
-// beginWrite returns when no follower has a lease. None is granted until endWrite.
+// beginWrite returns when no follower has a read lease. No read lease is granted until endWrite.
 func (l *leadership) beginWrite() {
 	l.mu.Lock()
 	l.writes++

@@ -10,7 +10,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/kv"
 )
 
-// readAll reads the first shards through a member for some time, and returns how many reads have waited for the network.
+// readAll reads the first shards through a node for some time, and returns how many reads have waited for the network.
 func (c *cluster) readAll(id string, shards kv.Shard, d time.Duration) (waited int) {
 	for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(5 * time.Millisecond) {
 		for s := range shards {
@@ -31,7 +31,7 @@ func TestLeasesAreRenewedTogether(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const shards = 12
 		c := newCluster(t, shards, 1, "a", "b", "c")
-		time.Sleep(time.Minute) // until each member leads four shards
+		time.Sleep(time.Minute) // until each node leads four shards
 		few, all := c.readAll("c", 3, 10*time.Second), c.readAll("c", shards, 10*time.Second)
 		if all > 2*few {
 			t.Errorf("%d reads of %d shards have waited, and %d of one shard for each leader", all, shards, few)
@@ -51,7 +51,7 @@ func TestLeaderAloneLosesItsLease(t *testing.T) {
 		c.isolate("a")
 		time.Sleep(200 * time.Millisecond)
 		if !c.testNode("a").Leads(0) {
-			t.Fatal("the member does not lead")
+			t.Fatal("the node is not the leader")
 		}
 		if v, err := c.testNode("a").Get(t.Context(), 0, []byte("k")); !errors.Is(err, kv.ErrUnavailable) {
 			t.Errorf("it reads %q, %v, want ErrUnavailable", v.Data, err)

@@ -16,8 +16,8 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// The keys in a shard of Config.Log. An entry is 'e' and its index. What does not fit in one value continues under 'p', the
-// index and the number of the piece.
+// The keys in a shard of Config.Log. The key of an entry is 'e' and its index. An entry that does not fit in one value
+// continues under 'p', the index and the number of the piece.
 const (
 	keyTerm     = "CurrentTerm"  // named by the library
 	keyVoteTerm = "LastVoteTerm" // named by the library
@@ -44,18 +44,18 @@ func decodeEntry(d *peer.Decoder, index uint64) *raft.Log {
 	return &raft.Log{Index: index, Term: d.Uint(), Type: raft.LogType(d.Uint()), Data: d.Bytes()}
 }
 
-// logStore implements raft.LogStore, raft.StableStore and raft.SnapshotStore with one shard of a local store. So the groups
-// share syncs, and damage to a log is told from a crash.
+// logStore implements raft.LogStore, raft.StableStore and raft.SnapshotStore with one shard of a local store. So the
+// groups share syncs, and damage to a log can be distinguished from a crash.
 //
-// The library panics when it cannot store its term or read a committed entry. Such errors make the member fail instead, and
-// the library gets a harmless answer: nothing that it does afterwards is sent or applied.
+// The Raft library panics when it cannot store its term or read a committed entry. Such errors make the node fail
+// instead, and the library gets a harmless result: nothing that the library does afterwards is sent or applied.
 type logStore struct {
 	st       *Store
 	shard    kv.Shard
 	snapshot atomic.Pointer[raft.SnapshotMeta] // its Index is 0 if there is none
 	cutting  contextMutex
 	cache    [cachedEntries]atomic.Pointer[raft.Log]
-	voteTerm []byte // waits for the candidate, to be written with it
+	voteTerm []byte // held back until the candidate is set, so that both are written together
 	writing  stopwatch
 }
 
@@ -151,7 +151,7 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	b := new(kv.Batch)
 	for _, e := range entries {
 		data := appendEntry(make(peer.Message, 0, len(e.Data)+16), e)
-		for n := len(data) / pieceLen; n >= 0; n-- { // the first piece last, because with it the entry exists
+		for n := len(data) / pieceLen; n >= 0; n-- { // the first piece is written last, because it makes the entry exist
 			if b.Len() >= pieceLen {
 				if err := l.commit(b); err != nil {
 					return err
@@ -240,8 +240,8 @@ func (l *logStore) SetUint64(key []byte, v uint64) error {
 	return l.Set(key, kv.EncodeCounter(int64(v)))
 }
 
-// Replay applies the whole log of a stopped member to its state, including entries that may not be committed. It is the
-// last resort when the majority is lost for good. The member must never take part in its groups again.
+// Replay applies the whole log of a stopped node to its state, including entries that may not be committed. It is the
+// last resort when the majority is lost permanently. The node must never rejoin its groups.
 func Replay(ctx context.Context, state, log *local.Store) error {
 	for s := range kv.Shard(state.Shards()) {
 		l := &logStore{st: &Store{cfg: Config{Log: log}}, shard: s}

@@ -12,23 +12,24 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Pause calls f while this member's state has all shards as they were at one moment. Otherwise each shard is behind by
-// another amount, and a copy could have an object without its bucket. f may be called several times; the last call counts.
+// Pause calls f while this node's state shows all shards as they were at one moment. Without Pause, each shard lags by
+// a different amount, and a copy of the state could have an object without its bucket. f may be called several times;
+// only the last call is valid.
 //
-// Commits of all members wait meanwhile, for at most half of Config.Timeout. The result does not rely on that: no shard has
-// changed between a read of each before f and another after it.
+// Commits of all nodes wait meanwhile, for at most half of Config.Timeout. Correctness does not rely on that wait:
+// Pause reads the index of each shard before and after f, and succeeds only if no index has changed.
 func (st *Store) Pause(ctx context.Context, f func() error) error {
 	for range 4 {
 		if still, err := st.tryPause(ctx, f); still || err != nil {
 			return err
 		}
-		peer.Sleep(ctx, 2*st.cfg.Election) // for the commits that have waited
+		peer.Sleep(ctx, 2*st.cfg.Election) // let the commits that had to wait proceed
 	}
 	return fmt.Errorf("%w: the leaders do not pause their commits", kv.ErrUnavailable)
 }
 
 func (st *Store) tryPause(ctx context.Context, f func() error) (still bool, err error) {
-	if _, err := st.indexes(ctx); err != nil { // nobody shall wait for a member that is behind
+	if _, err := st.indexes(ctx); err != nil { // catch up first, so that commits do not wait for a lagging node
 		return false, err
 	}
 	most := st.cfg.Timeout / 2
@@ -45,7 +46,7 @@ func (st *Store) tryPause(ctx context.Context, f func() error) (still bool, err 
 			return false, nil
 		}
 		if before, called = now, still; !still {
-			peer.Sleep(ctx, retryPause) // for commits that had begun
+			peer.Sleep(ctx, retryPause) // let commits that had already begun finish
 		} else if err := f(); err != nil {
 			return false, err
 		}

@@ -10,25 +10,26 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// readPoint is a leader's word that the entry at a position is committed, and is of its term.
+// readPoint is a leader's statement that the entry at a position is committed, and belongs to the leader's term.
 type readPoint struct {
 	leader         string
 	term, position uint64
 
-	round   uint64    // number of the question
-	until   time.Time // end of the lease: no later entry changes a key before
-	granted bool      // there is a lease
-	revoked uint64    // reading.revoked when the question was sent
+	round   uint64    // number of the request
+	until   time.Time // end of the read lease; until then, no later entry changes a key
+	granted bool      // a read lease was granted
+	revoked uint64    // reading.revoked when the request was sent
 }
 
-// reading is how a follower learns what it must have applied before it reads. Concurrent reads share a question.
+// reading is how a follower learns what it must have applied before it reads. Concurrent reads share one request to the
+// leader.
 type reading struct {
 	requesting contextMutex
-	rounds     atomic.Uint64 // questions that were begun
-	revoked    atomic.Uint64 // number of times that a leader has taken leases back
+	rounds     atomic.Uint64 // number of requests that were started
+	revoked    atomic.Uint64 // number of times that a leader has revoked read leases
 	last       atomic.Pointer[readPoint]
-	used       atomic.Bool                        // there was a read after the last question
-	cancel     atomic.Pointer[context.CancelFunc] // of the last question
+	used       atomic.Bool                        // there was a read after the last request
+	cancel     atomic.Pointer[context.CancelFunc] // cancels the last request
 }
 
 func (r *reading) leased(p *readPoint) bool {
@@ -41,7 +42,7 @@ func (r *reading) expiring() bool {
 	return p != nil && p.granted && p.revoked == r.revoked.Load() && r.used.Load() && time.Until(p.until).Abs() < leaseTime/2
 }
 
-// current reports whether the state is known to be current without asking anybody.
+// current reports whether the state is known to be current without a request to another node.
 func (g *group) current() bool {
 	if l := g.leading.Load(); l != nil && l.ready.Load() && l.leaderLease() > 0 {
 		return g.raft.CommitIndex() <= g.applied.Load() && g.leads(l.term)
@@ -98,8 +99,8 @@ func (g *group) readPoint(ctx context.Context) (*readPoint, error) {
 	return g.requestReadPoint(ctx)
 }
 
-// requestReadPoint asks the leader for a read point. The same call renews the leases that this member uses in the leader's other shards.
-// The caller holds reading.asking.
+// requestReadPoint asks the leader for a read point. The same call renews the read leases that this node uses in the
+// leader's other shards. The caller holds reading.requesting.
 func (g *group) requestReadPoint(ctx context.Context) (*readPoint, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.st.cfg.Election)
 	defer cancel()
@@ -122,7 +123,7 @@ func (g *group) requestReadPoint(ctx context.Context) (*readPoint, error) {
 	}
 	requested := time.Now()
 	d := g.call(ctx, leader, request)
-	for i, p := range points { // the version before answers only for the first
+	for i, p := range points { // an older version responds only for the first shard
 		p.term, p.position = d.Uint(), d.Uint()
 		lease := time.Duration(d.Uint())
 		if p.until, p.granted = requested.Add(lease), lease > 0; d.Err == nil && p.term > 0 {
@@ -136,7 +137,8 @@ func (g *group) requestReadPoint(ctx context.Context) (*readPoint, error) {
 	return points[0], nil
 }
 
-// serveRead answers ask. Term 0 says that this member does not lead a shard, or would have to wait to know it.
+// serveRead responds to requestReadPoint. Term 0 means that this node does not lead a shard, or could not confirm its
+// leadership without waiting.
 func (g *group) serveRead(ctx context.Context, follower string, d *peer.Decoder) []byte {
 	p, lease, _ := g.leaderPoint(ctx, follower)
 	response := peer.Message{}.Uint(p.term, p.position, uint64(lease))
@@ -173,8 +175,8 @@ func (l *leadership) point(follower string) (p readPoint, lease time.Duration, e
 	return readPoint{term: l.term, position: position}, lease, nil
 }
 
-// followCommits makes a follower ask whether the entries that it has are committed, unless further ones soon tell it. Its
-// watchers would otherwise wait for the library.
+// followCommits makes a follower ask the leader whether its last entries are committed, unless further entries soon
+// carry that information. The follower's watchers would otherwise wait until the Raft library reports the commit.
 func (g *group) followCommits() {
 	const soon = 20 * time.Millisecond
 	for {
@@ -184,7 +186,7 @@ func (g *group) followCommits() {
 			return g.raft.CommitIndex() >= last || p != nil && p.position >= last
 		}
 		for pause := soon; pause < g.st.cfg.Election && !known() && peer.Sleep(g.st.life, pause) && !known(); pause *= 2 {
-			_, _ = g.readPoint(g.st.life) // asked again after an error
+			_, _ = g.readPoint(g.st.life) // the loop retries after an error
 		}
 		select {
 		case <-appended:
@@ -194,7 +196,7 @@ func (g *group) followCommits() {
 	}
 }
 
-// learn notes a commit. The library would tell this follower only with the next entry, or after Config.Election.
+// learn records a commit. The Raft library would tell this follower only with the next entry, or after Config.Election.
 func (g *group) learn(p *readPoint) {
 	for {
 		old := g.committed.Load()
@@ -205,8 +207,8 @@ func (g *group) learn(p *readPoint) {
 	g.deliverCommit()
 }
 
-// deliverCommit gives the library the message without entries by which the leader would tell the commit. The library checks
-// it against its term and its log like any other.
+// deliverCommit passes the Raft library the empty AppendEntries request with which the leader would announce the
+// commit. The library checks the request against its term and its log like any other.
 func (g *group) deliverCommit() {
 	p := g.committed.Load()
 	if p != nil && p.position > g.raft.CommitIndex() && p.position <= g.raft.LastIndex() {

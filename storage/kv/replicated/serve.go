@@ -13,7 +13,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// serve answers the call of another member.
+// serve handles a call from another node.
 func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byte, error) {
 	d := &peer.Decoder{Rest: request}
 	op := d.Uint()
@@ -55,7 +55,7 @@ func (st *Store) serve(ctx context.Context, c *peer.Conn, request []byte) ([]byt
 	return nil, fmt.Errorf("operation %d of the store is not known", op)
 }
 
-// deliver passes a request to the library and returns its answer.
+// deliver passes a request to the Raft library and returns its response.
 func (g *group) deliver(rpc raft.RPC) (any, error) {
 	response := make(chan raft.RPCResponse, 1)
 	rpc.RespChan = response
@@ -68,13 +68,13 @@ func (g *group) deliver(rpc raft.RPC) (any, error) {
 	}
 	select {
 	case r := <-response:
-		return r.Response, errors.Join(r.Error, g.st.Err()) // after a failure, what the answer promises may not be stored
+		return r.Response, errors.Join(r.Error, g.st.Err()) // after a failure, what the response promises may not be stored
 	case <-g.st.life.Done():
 		return nil, g.st.Err()
 	}
 }
 
-// offer passes a request that may get lost to the library.
+// offer passes a request to the Raft library. The request may be dropped.
 func (g *group) offer(req *raft.AppendEntriesRequest) {
 	select {
 	case g.inbox <- raft.RPC{Command: req, RespChan: make(chan raft.RPCResponse, 1)}:
@@ -86,8 +86,9 @@ func (g *group) serveJSON(d *peer.Decoder, req any) ([]byte, error) {
 	if err := json.Unmarshal(d.Bytes(), req); err != nil {
 		return nil, err
 	}
-	// The library refuses candidates until its own timer has given the leader up, so the first one would always lose.
-	// Leases do not rely on that refusal. It does not apply to the leader's own address, or to a transfer.
+	// The Raft library refuses candidates until its own timer has declared the leader lost, so the first candidate
+	// would always lose. Leases do not rely on that refusal. The library does not refuse the leader's own address, or a
+	// leadership transfer.
 	if leader := g.leader(); leader != "" && leader != g.st.id && time.Since(g.raft.LastContact()) > g.st.cfg.Election*2/3 {
 		switch r := req.(type) {
 		case *raft.RequestPreVoteRequest:
@@ -120,9 +121,10 @@ func (g *group) serveAppend(leader string, d *peer.Decoder) ([]byte, error) {
 	}
 	resp := &raft.AppendEntriesResponse{Term: req.Term, Success: true}
 	if isHeartbeat(req) && req.Term == g.raft.CurrentTerm() {
-		g.offer(req) // a slow sync must not look like a lost member
+		g.offer(req) // a slow sync must not look like a lost node
 	} else {
-		// Only entries that were compared with the leader's may be committed. The library would go to the end of its log.
+		// Only entries that were compared with the leader's may be committed. The Raft library would commit up to the
+		// end of its log.
 		req.LeaderCommitIndex = min(req.LeaderCommitIndex, last)
 		r, err := g.deliver(raft.RPC{Command: req})
 		if err != nil {

@@ -24,11 +24,11 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer/peertest"
 )
 
-// testNode is a running member with all its parts.
+// testNode is a running node with all its parts.
 type testNode struct {
 	*replicated.Store
 	cfg    replicated.Config
-	off    atomic.Bool // the power is cut: nobody hears what it still says
+	off    atomic.Bool // the power is cut: nothing that the node still sends arrives
 	broken atomic.Bool // its disk refuses writes
 }
 
@@ -38,7 +38,7 @@ func openLocal(fsys vfs.FS, dir string, shards int) (*local.Store, error) {
 	return local.Open(c)
 }
 
-// start starts a member. The member "a" founds the cluster if it is new.
+// start starts a node. The node "a" founds the cluster if it is new.
 func (m *testNode) start(net *peertest.Network, fsys vfs.FS, id string, shards int) (err error) {
 	c := &m.cfg
 	if c.State, err = openLocal(fsys, id+"/state", shards); err != nil {
@@ -104,8 +104,8 @@ func eventually(holds func() bool) bool {
 	return false
 }
 
-// cluster has members with the times of a real one and very short logs, each on a disk whose power can be cut. It is for
-// the clock of synctest.
+// cluster has nodes with production timeouts and very short logs, each on a disk whose power can be cut. It runs on the
+// clock of synctest.
 type cluster struct {
 	t      *testing.T
 	shards int
@@ -113,8 +113,8 @@ type cluster struct {
 	rng    *rand.Rand
 	disks  map[string]*vfs.MemFS
 	nodes  []replicated.NodeInfo
-	copied bool         // members that start are told that their disks are copies
-	lag    atomic.Int64 // nanoseconds that most messages take longer
+	copied bool         // nodes that start are told that their disks are copies
+	lag    atomic.Int64 // extra delay of most messages, in nanoseconds
 
 	compress atomic.Bool // the result of Config.Compress
 
@@ -134,14 +134,14 @@ func newCluster(t *testing.T, shards int, seed uint64, ids ...string) *cluster {
 	t.Cleanup(func() {
 		c.net.Cut(nil)
 		c.stop(c.ids()...)
-		time.Sleep(time.Minute) // for calls that have nobody to answer them
+		time.Sleep(time.Minute) // for calls that get no response
 	})
 	c.join(ids...)
 	c.awaitConvergence()
 	return c
 }
 
-// ids returns the members that are running.
+// ids returns the nodes that are running.
 func (c *cluster) ids() (ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -220,7 +220,7 @@ func (c *cluster) stop(ids ...string) {
 	all.Wait()
 }
 
-// cutPower stops members at once. Their disks keep none, some or all of what was not synced.
+// cutPower stops nodes at once. Their disks keep none, some or all of what was not synced.
 func (c *cluster) cutPower(ids ...string) {
 	for _, id := range ids {
 		c.net.Unplug(id)
@@ -241,12 +241,12 @@ func (c *cluster) awaitConvergence() {
 			for _, id := range c.ids() {
 				c.t.Logf("%s: %+v, %v", id, c.testNode(id).Status(), c.testNode(id).Err())
 			}
-			c.t.Fatalf("member %s does not settle with %v", id, c.nodes)
+			c.t.Fatalf("node %s does not converge to the nodes %v", id, c.nodes)
 		}
 	}
 }
 
-// leader returns a member that takes itself for the leader of a shard, and the others.
+// leader returns a node that believes itself to be the leader of a shard, and the other nodes.
 func (c *cluster) leader(s kv.Shard) (leader string, others []string) {
 	ids := c.ids()
 	at := max(0, slices.IndexFunc(ids, func(id string) bool { return c.testNode(id).Status()[s].Leader == id }))
@@ -264,11 +264,11 @@ func put(st kv.Store, s kv.Shard, key string, value any) error {
 func (c *cluster) want(id string, s kv.Shard, key string, value any) {
 	c.t.Helper()
 	if v, err := c.testNode(id).Get(context.Background(), s, []byte(key)); err != nil || string(v.Data) != fmt.Sprint(value) {
-		c.t.Fatalf("member %s has %.20q for %s (%v), want %.20v", id, v.Data, key, err, value)
+		c.t.Fatalf("node %s has %.20q for %s (%v), want %.20v", id, v.Data, key, err, value)
 	}
 }
 
-// compare fails the test unless all members have the same rows.
+// compare fails the test unless all nodes have the same rows.
 func (c *cluster) compare() {
 	c.t.Helper()
 	for s := range kv.Shard(c.shards) {
@@ -284,7 +284,7 @@ func (c *cluster) compare() {
 			states[string(rows)] = append(states[string(rows)], id)
 		}
 		if len(states) != 1 {
-			c.t.Fatalf("the members have %d different states of shard %d", len(states), s)
+			c.t.Fatalf("the nodes have %d different states of shard %d", len(states), s)
 		}
 	}
 }

@@ -15,17 +15,18 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// A snapshot is only a record that the state is durable up to an entry. A member that needs one gets the leader's state as
-// it is then. That may be ahead of the record, and the member skips the entries between.
+// A snapshot is only a record that the state is durable up to an entry. A node that needs a snapshot gets the leader's
+// current state. That state may be ahead of the record, and the node skips the entries in between.
 
-// Found makes the member id the only voter of all shards, with the content of state. log must be empty, and nobody may
-// write to state meanwhile. If it is interrupted, it can be repeated with an empty log.
+// Found makes the node id the only voter of all shards, with the content of state. log must be empty, and nobody may
+// write to state meanwhile. If Found is interrupted, it can be repeated with an empty log.
 //
-// The logs begin with a snapshot, so every new member gets one, and with it what state had before there was a log.
+// The logs begin with a snapshot, so every new node gets a snapshot, which includes the rows that state had before
+// there was a log.
 func Found(ctx context.Context, state, log *local.Store, id string) error {
 	alone := raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(id), Address: raft.ServerAddress(id)}}}
 	for s := range kv.Shard(state.Shards()) {
-		index := state.Position(s) + 2 // the library sends an entry 1 without asking what was before
+		index := state.Position(s) + 2 // the Raft library would send entry 1 without checking what came before
 		text, err := json.Marshal(snapshotMeta(index, 1, alone, index))
 		if err == nil {
 			_, err = state.Apply(ctx, s, nil, index)
@@ -45,7 +46,8 @@ func Found(ctx context.Context, state, log *local.Store, id string) error {
 	return state.Sync()
 }
 
-// placeholder stands for the last entry of a snapshot. Only its term is used: it is the first of its log, so it is never sent.
+// placeholder stands for the last entry of a snapshot. Only its term is used: the placeholder is the first entry of its
+// log, so it is never sent.
 func placeholder(term uint64) []byte {
 	return appendEntry(nil, &raft.Log{Term: term, Type: raft.LogNoop})
 }
@@ -79,7 +81,7 @@ type sink struct {
 func (s sink) ID() string    { return s.meta.ID }
 func (s sink) Cancel() error { return nil }
 
-// Close syncs the state and then records the snapshot, after which the log may be cut.
+// Close syncs the state and then records the snapshot, after which the log may be truncated.
 func (s sink) Close() error {
 	l, index := s.log, s.meta.Index
 	if err := l.cutting.lock(l.st.life); err != nil {
@@ -95,7 +97,7 @@ func (s sink) Close() error {
 	}
 	b := new(kv.Batch)
 	b.Put([]byte(keySnapshot), text)
-	if !l.has(index, s.meta.Term) { // the older entries may never have been committed, so nobody must get them
+	if !l.has(index, s.meta.Term) { // the older entries may never have been committed, so no node may get them
 		l.drop(b, 0, index)
 		b.Put(entryKey(index), placeholder(s.meta.Term))
 	}
@@ -143,7 +145,7 @@ func (g *group) sendState(c *peer.Conn) error {
 		return err
 	})
 	if errors.Is(err, local.ErrDamaged) {
-		g.st.fail(err) // another member must lead
+		g.st.fail(err) // another node must lead
 	}
 	if err != nil {
 		return err
@@ -160,7 +162,7 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 		return nil, err
 	}
 	defer g.importing.unlock()
-	if req.Term != g.raft.CurrentTerm() { // heartbeats settle that
+	if req.Term != g.raft.CurrentTerm() { // heartbeats resolve the difference in terms
 		return nil, errNotLeader
 	}
 	g.abandonProposals()
@@ -168,7 +170,7 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 		return nil, err
 	}
 	if req.LastLogIndex <= g.log.snapshot.Load().Index || g.log.has(req.LastLogIndex, req.LastLogTerm) {
-		// The request is late or repeated. The library would go back to it.
+		// The request is late or repeated. The Raft library would roll back to its snapshot.
 		return json.Marshal(raft.InstallSnapshotResponse{Term: g.raft.CurrentTerm(), Success: true})
 	}
 	resp, err := g.deliver(raft.RPC{Command: req, Reader: bytes.NewReader(nil)})
@@ -178,13 +180,14 @@ func (g *group) serveSnapshot(c *peer.Conn, d *peer.Decoder) ([]byte, error) {
 	return json.Marshal(resp)
 }
 
-// receiveState imports what sendState sends. A state has only committed entries, so this is safe whoever leads by now.
+// receiveState imports what sendState sends. A state has only committed entries, so the import is safe even if the
+// leader has changed.
 func (g *group) receiveState(c *peer.Conn) error {
 	if err := c.Send(nil); err != nil {
 		return err
 	}
 	receive := func(buf []byte) ([]byte, error) {
-		defer c.Expect(g.st.cfg.Timeout)() // a sender that is cut off must not keep the next one waiting
+		defer c.Expect(g.st.cfg.Timeout)() // a leader that is cut off must not keep the next leader waiting
 		return c.Receive(buf)
 	}
 	frame, err := receive(nil)

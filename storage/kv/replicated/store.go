@@ -1,24 +1,26 @@
-// Package replicated implements the store with one Raft group per shard (hashicorp/raft). Each of its members has a replica
-// of every shard; some of them vote.
+// Package replicated implements the store with one Raft group per shard (hashicorp/raft). Each node has a replica of
+// every shard; some of the nodes vote.
 //
 // # Guarantees
 //
-// It has the guarantees of package kv on every member. In particular:
+// The store has the guarantees of package kv on every node. In particular:
 //
 //   - Commit returns nil only after a majority of the shard's voters has synced the batch.
 //   - A commit is applied at most once. It is proposed again only when it is known to have failed.
-//   - Reads are linearizable and write nothing. They use leases, so the clocks of the members must run at the same rate
+//   - Reads are linearizable and write nothing. They use leases, so the clocks of the nodes must run at the same rate
 //     within 10 %. They need not show the same time.
-//   - After an error of its disk a member takes no further part, and [Store.Err] says why. It never exits the process.
+//   - After an error of its disk a node stops replicating and voting, and [Store.Err] says why. The store never exits
+//     the process.
 //
 // # Requirements
 //
-// A member needs two stores of package local, one for the state and one for the logs. A member that has lost either must
-// come back under a new id, because it has forgotten what it has promised. DESIGN.md in storage has the reasoning.
+// A node needs two stores of package local, one for the state and one for the logs. A node that has lost either store
+// must rejoin under a new id, because it has forgotten its votes and the entries that it acknowledged.
+// storage/DESIGN.md has the reasoning.
 //
 // # Dependencies
 //
-// The package does not know how members are admitted. [Store.SetNodes] says who they are.
+// The package does not know how nodes are admitted. [Store.SetNodes] says who they are.
 package replicated
 
 import (
@@ -35,20 +37,21 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// ErrMismatch means that the state and the log of a member do not belong together: one was lost, or replaced by an older copy.
+// ErrMismatch means that the state and the log of a node do not belong together: one was lost, or replaced by an older
+// copy.
 var ErrMismatch = errors.New("replicated: the state does not fit the log")
 
-// Config configures a member. The caller closes State, Log and Node after the store.
+// Config configures a node. The caller closes State, Log and Node after the store.
 type Config struct {
 	State *local.Store
 	Log   *local.Store // with as many shards as State, and without a reserve of space
 	Node  *peer.Node
 
-	Election time.Duration // silence of a leader after which another one is elected
+	Election time.Duration // how long a leader may be silent before another is elected
 	Timeout  time.Duration // how long a read or a commit waits for a majority
-	Kept     uint64        // entries that a log keeps for members that are behind; beyond that they get a snapshot
+	Kept     uint64        // entries that a log keeps for lagging nodes; a node further behind gets a snapshot
 
-	Copied bool // State and Log are copies, so they may lack what this member has confirmed
+	Copied bool // State and Log are copies, so they may lack entries that this node has acknowledged
 
 	// Compress reports whether all nodes can read compressed log entries. If it is nil, no entry is compressed.
 	Compress func() bool
@@ -56,12 +59,12 @@ type Config struct {
 	Logger *slog.Logger // nil discards all messages
 }
 
-// Default returns the settings for members that are at most some milliseconds apart.
+// Default returns the settings for nodes that are at most some milliseconds apart.
 func Default() Config {
 	return Config{Election: 500 * time.Millisecond, Timeout: 10 * time.Second, Kept: 2048}
 }
 
-// Store implements kv.Store on one member.
+// Store implements kv.Store on one node.
 type Store struct {
 	cfg    Config
 	id     string
@@ -81,7 +84,7 @@ type Store struct {
 
 var _ kv.Store = (*Store)(nil)
 
-// Open starts a member. With empty stores it waits until the leaders add it; see [Found] for the first one.
+// Open starts a node. A node with empty stores waits until the leaders add it; see [Found] for the first node.
 func Open(cfg Config) (*Store, error) {
 	if cfg.State == nil || cfg.Log == nil || cfg.Node == nil || cfg.Log.Shards() != cfg.State.Shards() || cfg.Timeout <= 0 {
 		return nil, errors.New("replicated: a node, a timeout, and two stores with the same shards are needed")
@@ -113,7 +116,7 @@ func Open(cfg Config) (*Store, error) {
 	return st, nil
 }
 
-// Err returns nil while the member takes part. Otherwise it returns kv.ErrClosed, or a kv.ErrFailed with the cause.
+// Err returns nil while the node works. Otherwise it returns kv.ErrClosed, or a kv.ErrFailed with the cause.
 func (st *Store) Err() error {
 	if st.life.Err() == nil {
 		return nil
@@ -121,10 +124,10 @@ func (st *Store) Err() error {
 	return context.Cause(st.life)
 }
 
-// fail ends the member's part in all groups: it sends, answers and applies nothing more.
+// fail stops the node in all groups: from then on the node neither sends, responds nor applies entries.
 func (st *Store) fail(err error) {
 	if st.Err() == nil {
-		st.cfg.Logger.Error("this member's replica has failed and takes no further part", "err", err)
+		st.cfg.Logger.Error("this node's replica has failed and has stopped replicating and voting", "err", err)
 		st.end(fmt.Errorf("%w: %w", kv.ErrFailed, err))
 	}
 }
@@ -139,7 +142,7 @@ func (st *Store) group(ctx context.Context, s kv.Shard) (*group, error) {
 	return st.groups[s], ctx.Err()
 }
 
-// CatchUp returns once this member's state includes every commit of a shard that anybody has seen before the call.
+// CatchUp returns once this node's state includes every commit of a shard that anybody has seen before the call.
 func (st *Store) CatchUp(ctx context.Context, s kv.Shard) error {
 	g, err := st.group(ctx, s)
 	if err != nil {
@@ -164,8 +167,8 @@ func (st *Store) View(ctx context.Context, s kv.Shard) (kv.View, error) {
 	return st.cfg.State.View(ctx, s)
 }
 
-// Watch implements kv.Store. Except in the control shard, a commit through another member may arrive up to twice
-// Config.Election later, unless this member reads the shard before.
+// Watch implements kv.Store. Except in the control shard, a commit through another node may arrive up to twice
+// Config.Election later, unless this node reads the shard in the meantime.
 func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watcher, error) {
 	if _, err := st.group(ctx, s); err != nil {
 		return nil, err
@@ -176,7 +179,7 @@ func (st *Store) Watch(ctx context.Context, s kv.Shard, from kv.Index) (kv.Watch
 // Shards implements kv.Store.
 func (st *Store) Shards() int { return len(st.groups) }
 
-// Usage implements kv.Store. The figures are those of this member.
+// Usage implements kv.Store. The figures are those of this node.
 func (st *Store) Usage() kv.Usage {
 	u, log := st.cfg.State.Usage(), st.cfg.Log.Usage()
 	u.DiskBytes += log.DiskBytes
@@ -193,7 +196,7 @@ func (st *Store) Close() error {
 	return nil
 }
 
-// signal wakes all who wait for a change. They must call wait before they look.
+// signal wakes all goroutines that wait for a change. They must call wait before they check their condition.
 type signal struct{ c atomic.Pointer[chan struct{}] }
 
 func (s *signal) wait() <-chan struct{} {

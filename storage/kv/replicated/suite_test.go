@@ -20,7 +20,7 @@ var flags = func() *kvtest.Flags {
 	return f
 }()
 
-// three is a cluster on one file system, used through a member that has joined.
+// three is a cluster on one file system, used through a node that has joined.
 type three struct {
 	kv.Store
 	all []*testNode

@@ -31,16 +31,16 @@ const (
 	opHeartbeats = 12
 )
 
-// messageLen is the size after which a message gets no further entry or row.
+// messageLen is the size at which no further entry or row is added to a message.
 const messageLen = 1 << 20
 
-var errStalled = errors.New("the disk of this member does not answer")
+var errStalled = errors.New("the disk of this node does not respond")
 
 func (g *group) request(op uint64) peer.Message {
 	return make(peer.Message, 0, 48).Uint(op, uint64(g.shard))
 }
 
-// call returns a decoder for the answer, which has the error of the call.
+// call returns a decoder for the response. If the call fails, the decoder holds the error.
 func (g *group) call(ctx context.Context, to string, request []byte) *peer.Decoder {
 	if err := g.st.Err(); err != nil {
 		return &peer.Decoder{Err: err}
@@ -54,7 +54,7 @@ func header(id string) raft.RPCHeader {
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: b, Addr: b}
 }
 
-// transport implements raft.Transport. The address of a member is its id.
+// transport implements raft.Transport. The address of a node is its id.
 type transport struct{ *group }
 
 var _ raft.WithPreVote = transport{}
@@ -64,7 +64,8 @@ func (t transport) LocalAddr() raft.ServerAddress                           { re
 func (t transport) EncodePeer(_ raft.ServerID, a raft.ServerAddress) []byte { return []byte(a) }
 func (t transport) DecodePeer(p []byte) raft.ServerAddress                  { return raft.ServerAddress(p) }
 
-// SetHeartbeatHandler does nothing: that handler would change the term beside the library's main loop. See serveAppend.
+// SetHeartbeatHandler does nothing, because the handler would change the term concurrently with the Raft library's main
+// loop. See serveAppend.
 func (t transport) SetHeartbeatHandler(func(raft.RPC)) {}
 
 func (t transport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
@@ -80,7 +81,7 @@ func (t transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *ra
 	l := t.leadership(req.Term)
 	if !isHeartbeat(req) {
 		if !t.stalled() && t.knows(string(id), req) {
-			*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true} // without entries it counts towards no commit
+			*resp = raft.AppendEntriesResponse{Term: req.Term, Success: true} // a response without entries counts towards no commit
 			return nil
 		}
 		l.awaitOldLeases()
@@ -99,8 +100,8 @@ func (t transport) AppendEntries(id raft.ServerID, _ raft.ServerAddress, req *ra
 	return t.sendEntries(string(id), req, resp)
 }
 
-// retry calls send until it succeeds or is no longer needed. After errors the library would pause for up to 10 s, in which a
-// member that is back could not be used.
+// retry calls send until it succeeds or is no longer needed. After errors the Raft library would back off for up to 10
+// s, during which a node that has returned could not be used.
 func (t transport) retry(id raft.ServerID, term uint64, send func() error) error {
 	if l := t.leadership(term); l.term == term {
 		l.sending.Store(string(id), time.Now())
@@ -118,7 +119,7 @@ func (t transport) retry(id raft.ServerID, term uint64, send func() error) error
 	}
 }
 
-// sendEntries sends a request, as several if it is large.
+// sendEntries sends a request, split into several if it is large.
 func (t transport) sendEntries(to string, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	index, term, rest := req.PrevLogEntry, req.PrevLogTerm, req.Entries
 	for {
@@ -172,7 +173,7 @@ func (t transport) callJSON(id raft.ServerID, op uint64, req, resp any) error {
 	return json.Unmarshal(d.Rest, resp)
 }
 
-// progress is how far a replica is.
+// progress says how far a replica has applied the log.
 type progress struct {
 	term, applied uint64
 	stalled       bool

@@ -12,7 +12,7 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// Role is the part that a member is to have.
+// Role is the role that a node should have in the Raft groups.
 type Role uint8
 
 // The roles.
@@ -22,19 +22,20 @@ const (
 	Leaving              // is to be removed from all groups
 )
 
-// NodeInfo is a member as the store sees it.
+// NodeInfo is a node as the store sees it.
 type NodeInfo struct {
 	ID   string
-	Zone string // members that may fail together have the same
+	Zone string // nodes that may fail together have the same zone
 	Role Role
 }
 
-// SetNodes says who the members are, in the same order on all of them. The leader of each shard moves its group towards
-// that, one step at a time; any later leader can go on. A member that is not named is left as it is.
+// SetNodes sets the nodes of the cluster, which must be in the same order on every node. The leader of each shard moves
+// its group towards that list, one step at a time; any later leader can continue. A node that is not listed is left as
+// it is.
 func (st *Store) SetNodes(nodes []NodeInfo) { st.nodes.Store(&nodes) }
 
-// Voters returns the members that are to vote for a shard: three, or five for the control shard if there are five, in as
-// many zones as possible. The first is to lead.
+// Voters returns the nodes that should vote for a shard: three, or five for the control shard if there are five, in as
+// many zones as possible. The first node should lead.
 func Voters(nodes []NodeInfo, s kv.Shard) []string {
 	left := slices.DeleteFunc(slices.Clone(nodes), func(m NodeInfo) bool { return m.Role != Eligible })
 	if len(left) == 0 {
@@ -56,8 +57,8 @@ func Voters(nodes []NodeInfo, s kv.Shard) []string {
 	return ids
 }
 
-// reconfigure takes the next step towards the members that are wanted, and reports whether it has taken one. Members are
-// added before others are taken away, and one that is away holds up no other step.
+// reconfigure takes the next step towards the wanted configuration, and reports whether it has taken a step. Nodes are
+// added before others are removed, and an unreachable node blocks no other step.
 func (g *group) reconfigure(l *leadership) bool {
 	nodes := *g.st.nodes.Load()
 	want, voters, servers := Voters(nodes, g.shard), g.voters(), g.servers()
@@ -82,7 +83,7 @@ func (g *group) reconfigure(l *leadership) bool {
 			return g.succeeds(g.raft.DemoteVoter(raft.ServerID(m.ID), 0, timeout))
 		}
 	}
-	// A leader never demotes itself. It passes the lead on, but not just after an election.
+	// A leader never demotes itself. It transfers leadership instead, but not just after an election.
 	if at := slices.Index(want, g.st.id); at > 0 {
 		want = want[:1]
 	}
@@ -93,14 +94,15 @@ func (g *group) reconfigure(l *leadership) bool {
 	return false
 }
 
-// stuck reports whether the replication to a member is held up. The library queues one transfer behind it. A second one waits
-// for good if the term ends meanwhile, and this member then refuses all commands whenever it leads.
+// stuck reports whether the replication to a node is blocked. The Raft library queues one leadership transfer behind
+// the replication. A second transfer waits forever if the term ends meanwhile, and this node then refuses all commands
+// whenever it leads.
 func (l *leadership) stuck(id string) bool {
 	since, ok := l.sending.Load(id)
 	return ok && time.Since(since.(time.Time)) > l.g.st.cfg.Election/2
 }
 
-// canRemoveVoter reports whether the voters have a majority that answers without one of them.
+// canRemoveVoter reports whether the voters other than removed have a majority that responds.
 func (g *group) canRemoveVoter(voters []string, removed string) bool {
 	up := 0
 	for _, id := range voters {
@@ -114,7 +116,7 @@ func (g *group) canRemoveVoter(voters []string, removed string) bool {
 	return up > (len(voters)-1)/2
 }
 
-// caughtUp reports whether a member has the state, and lacks only the last few entries.
+// caughtUp reports whether a node has the state, and lacks only the last few entries.
 func (g *group) caughtUp(id string) bool {
 	const few = 128
 	own := g.applied.Load()
@@ -122,7 +124,7 @@ func (g *group) caughtUp(id string) bool {
 	return err == nil && !p.stalled && p.applied > 0 && p.applied+few >= own
 }
 
-// transfer passes the lead to the first of the candidates that can take it, and reports whether there is one.
+// transfer transfers leadership to the first candidate that can take it, and reports whether there is such a candidate.
 func (g *group) transfer(candidates []string) bool {
 	for _, id := range candidates {
 		if id != g.st.id && slices.Contains(g.voters(), id) && g.caughtUp(id) {
@@ -133,7 +135,8 @@ func (g *group) transfer(candidates []string) bool {
 	return false
 }
 
-// Resign passes the lead of all shards to other members, so that they need not wait for an election when this one stops.
+// Resign transfers the leadership of all shards to other nodes, so that they need not wait for an election when this
+// node stops.
 func (st *Store) Resign(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, st.cfg.Election)
 	defer cancel()
@@ -149,14 +152,14 @@ func (st *Store) Resign(ctx context.Context) {
 	all.Wait()
 }
 
-// ShardStatus is what a member knows about a shard.
+// ShardStatus is what a node knows about a shard.
 type ShardStatus struct {
 	Leader   string // "" if none is known
 	Voters   []string
-	Position uint64 // of the last entry that this member has applied
+	Position uint64 // of the last entry that this node has applied
 	Logged   uint64 // position of the last entry in its log
 	Term     uint64 // grows with each election
-	Outdated bool   // it was started from an older copy of its disk, and has not caught up yet
+	Outdated bool   // the node was started from an older copy of its disk, and has not caught up yet
 }
 
 // Status returns the status of all shards.
@@ -171,13 +174,14 @@ func (st *Store) Status() []ShardStatus {
 	return all
 }
 
-// Leader returns the member that this one takes for the leader of a shard; "" if there is none.
+// Leader returns the node that this node believes to be the leader of a shard; "" if there is none.
 func (st *Store) Leader(s kv.Shard) string { return st.groups[s].leader() }
 
-// Index returns the last commit of a shard that this member has applied.
+// Index returns the last commit of a shard that this node has applied.
 func (st *Store) Index(s kv.Shard) kv.Index { return st.cfg.State.Index(s) }
 
-// Leads reports whether this member takes itself for the leader of a shard. After a CatchUp that was true a moment ago.
+// Leads reports whether this node believes itself to be the leader of a shard. Right after CatchUp, that belief was
+// true a moment ago.
 func (st *Store) Leads(s kv.Shard) bool {
 	l := st.groups[s].leading.Load()
 	return l != nil && l.ready.Load() && l.g.leads(l.term)

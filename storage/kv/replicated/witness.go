@@ -12,17 +12,18 @@ import (
 	"github.com/aureole-cloud/aureole/storage/peer"
 )
 
-// A member that is started from an older copy of its disk has forgotten entries that it has confirmed. With a member that has
-// missed them, it could elect a leader that lacks them. So members remember how far the others have applied their logs, and
-// remind each other of that regularly and before each election. One that has less is outdated, and so is one that knows its disk
-// to be a copy. Until it has caught up with a leader, it has a part only in elections that all voters of the shard agree to.
+// A node that is started from an older copy of its disk has forgotten entries that it acknowledged. Together with a
+// node that never received those entries, it could elect a leader that lacks them. So each node records how far the
+// others have applied their logs, and reminds them regularly and before each election. A node whose log is shorter than
+// that record is outdated, and so is a node that knows its disk to be a copy. Until an outdated node has caught up with
+// a leader, it takes part only in elections to which all voters of the shard agree.
 
-var errOutdated = errors.New("an outdated member has a part only in unanimous elections")
+var errOutdated = errors.New("an outdated node votes only in unanimous elections")
 
 // Keys in the control shard of Config.Log.
 const (
-	keyWitness  = "Witness " // and the id of a member: its positions
-	keyOutdated = "Outdated" // exists while this member is outdated in any shard
+	keyWitness  = "Witness " // followed by the id of a node; the value is that node's positions
+	keyOutdated = "Outdated" // exists while this node is outdated in any shard
 )
 
 // positions has a position for each shard.
@@ -38,7 +39,7 @@ func decodePositions(d *peer.Decoder) positions {
 	return p
 }
 
-// witnessed returns what a member is known to have applied; nothing if it was never heard.
+// witnessed returns the positions that a node is known to have applied; none if the node has never reported any.
 func (st *Store) witnessed(id string) positions {
 	v, err := st.cfg.Log.Get(st.life, kv.Control, []byte(keyWitness+id))
 	if err != nil && !errors.Is(err, kv.ErrNotFound) {
@@ -47,7 +48,8 @@ func (st *Store) witnessed(id string) positions {
 	return decodePositions(&peer.Decoder{Rest: v.Data})
 }
 
-// recall compares this member's logs with what another member has seen it apply. Applied entries are never taken back.
+// recall compares this node's logs with the positions that another node has seen it apply. Applied entries are never
+// truncated, so a shorter log means that this node is outdated.
 func (st *Store) recall(witness string, seen positions) {
 	for s, g := range st.groups[:min(len(seen), len(st.groups))] {
 		have := max(g.raft.LastIndex(), g.applied.Load())
@@ -57,36 +59,36 @@ func (st *Store) recall(witness string, seen positions) {
 		st.recalling.Lock()
 		g.owed.Store(max(g.owed.Load(), seen[s]))
 		if !st.marked {
-			st.cfg.Logger.Error("this member was started from an older copy of its folder; it does not vote until it has caught up",
+			st.cfg.Logger.Error("this node was started from an older copy of its data directory; it does not vote until it has caught up",
 				"shard", s, "entries", have, "before", seen[s], "witness", witness)
-			st.markOutdated() // nobody may have seen its last entries of the other shards
+			st.markOutdated() // it may also have lost entries of other shards that no node witnessed
 		}
 		g.outdated.Store(true)
 		st.recalling.Unlock()
 	}
 }
 
-// loadOutdated finds out whether this member starts as an outdated one.
+// loadOutdated finds out whether this node is outdated when it starts.
 func (st *Store) loadOutdated() error {
 	mark, err := st.groups[kv.Control].log.Get([]byte(keyOutdated))
 	if mark != nil || st.cfg.Copied {
-		st.cfg.Logger.Warn("the folder of this member is a copy; it does not vote until it has caught up, unless all members agree")
+		st.cfg.Logger.Warn("the data directory of this node is a copy; the node does not vote until it has caught up, unless all nodes agree")
 		st.markOutdated()
 	}
 	return errors.Join(err, st.Err())
 }
 
-// markOutdated makes this member outdated in all shards, also after a restart.
+// markOutdated makes this node outdated in all shards, also after a restart.
 func (st *Store) markOutdated() {
 	for _, g := range st.groups {
 		g.outdated.Store(true)
 	}
 	b := new(kv.Batch)
 	b.Put([]byte(keyOutdated), []byte{1})
-	st.marked = st.groups[kv.Control].log.commit(b) == nil // otherwise the member has failed
+	st.marked = st.groups[kv.Control].log.commit(b) == nil // otherwise the node has failed
 }
 
-// unmarkOutdated removes the mark if this member has caught up in all shards.
+// unmarkOutdated removes the mark if this node has caught up in all shards.
 func (st *Store) unmarkOutdated() {
 	st.recalling.Lock()
 	defer st.recalling.Unlock()
@@ -94,12 +96,13 @@ func (st *Store) unmarkOutdated() {
 		b := new(kv.Batch)
 		b.Delete([]byte(keyOutdated))
 		st.marked = st.groups[kv.Control].log.commit(b) != nil
-		st.cfg.Logger.Info("this member has caught up, and votes again")
+		st.cfg.Logger.Info("this node has caught up, and votes again")
 	}
 }
 
-// remind exchanges with a member what each has seen of the other. It returns what that one has applied, and whether it is
-// outdated in this shard. The fields follow those of opProgress; the version before ignores them and sends none.
+// remind exchanges with another node the positions that each has seen the other apply. It returns what the other node
+// has applied, and whether that node is outdated in this shard. The fields follow those of opProgress; an older version
+// ignores them and sends none.
 func (g *group) remind(id string) (applied positions, outdated bool, err error) {
 	ctx, cancel := context.WithTimeout(g.st.life, 2*g.st.cfg.Election)
 	defer cancel()
@@ -128,8 +131,9 @@ func (st *Store) applied() (p positions) {
 	return p
 }
 
-// mayAsk returns nil if this member may ask another for its pre-vote. Only a leader that passes its lead on skips those,
-// and it gives the candidate its log first. Of two voters each has all commits, so the vote of an outdated one does no harm.
+// mayAsk returns nil if this node may ask another node for its pre-vote. Pre-votes are skipped only in a leadership
+// transfer, in which the leader first gives the candidate its log. If there are only two voters, each has all commits,
+// so the vote of an outdated voter does no harm.
 func (g *group) mayAsk(id string) error {
 	select {
 	case <-g.st.opened:
@@ -143,8 +147,9 @@ func (g *group) mayAsk(id string) error {
 	return err
 }
 
-// requestAllPreVotes gets a pre-vote only if all voters grant theirs. Then this member has every entry that any of them has kept, whatever
-// some have forgotten. So a cluster starts after all its folders were moved, but not if entries are known to be lost.
+// requestAllPreVotes wins a pre-vote only if all voters grant theirs. Then this node has every entry that any voter has
+// kept, whatever some voters have forgotten. So a cluster starts after all its data directories were moved, but not if
+// entries are known to be lost.
 func (t transport) requestAllPreVotes(req *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
 	for _, id := range t.voters() {
 		if id == t.st.id {
@@ -164,7 +169,7 @@ func (t transport) requestAllPreVotes(req *raft.RequestPreVoteRequest, resp *raf
 	return nil
 }
 
-// witness records how far the other members are, and notices when this one is no longer outdated.
+// witness records how far the other nodes have applied their logs, and notices when this node is no longer outdated.
 func (st *Store) witness() {
 	control := st.groups[kv.Control]
 	for peer.Sleep(st.life, peer.UntilTick(2*st.cfg.Election)) {

@@ -14,18 +14,18 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// FS implements vfs.FS. Names outside the first folder are passed on as they are.
+// FS implements vfs.FS. Names outside the first directory are passed to the underlying file system unchanged.
 type FS struct {
 	vfs.FS
 	dirs  []string
 	log   *slog.Logger
-	state atomic.Pointer[results] // nil for the copies that are in use
+	state atomic.Pointer[results] // nil for the replicas that are in use
 
 	mu    sync.Mutex
 	epoch uint64
 }
 
-// results has an error or nil for each copy.
+// results has an error or nil for each replica.
 type results [Replicas]error
 
 func (r *results) good() (n int) {
@@ -37,7 +37,7 @@ func (r *results) good() (n int) {
 	return n
 }
 
-// check does not wrap the causes: the caller must not take this for a full disk, and write again.
+// check does not wrap the causes, so that the caller does not mistake the error for a full disk and write again.
 func (r *results) check() error {
 	if r.good() < quorum {
 		return fmt.Errorf("%w: %s", ErrNoQuorum, fmt.Sprint(r[:]))
@@ -47,7 +47,7 @@ func (r *results) check() error {
 
 func (m *FS) inside(name string) bool { return strings.HasPrefix(name+"/", m.dirs[0]+"/") }
 
-// in returns the name of a file in a copy.
+// in returns the name of a file in a replica.
 func (m *FS) in(i int, name string) string {
 	if !m.inside(name) {
 		return name
@@ -55,7 +55,8 @@ func (m *FS) in(i int, name string) string {
 	return m.dirs[i] + name[len(m.dirs[0]):]
 }
 
-// all makes a change in every copy. An error of all of them is the caller's, such as that of a missing file.
+// all makes a change in every replica. If all replicas fail, as they do for a missing file, the error is returned to
+// the caller.
 func (m *FS) all(parallel bool, change func(i int) error) error {
 	before := m.state.Load()
 	if err := before.check(); err != nil {
@@ -88,7 +89,7 @@ func (m *FS) change(name string, f func(i int) error) error {
 	return m.all(false, f)
 }
 
-// first returns the result of the first copy that has no error.
+// first returns the result of the first replica that has no error.
 func first[T any](m *FS, read func(i int) (T, error)) (v T, err error) {
 	err = ErrNoQuorum
 	for i, failure := range m.state.Load() {
@@ -118,7 +119,7 @@ func (m *FS) open(name string, open func(i int) (vfs.File, error)) (vfs.File, er
 	return f, nil
 }
 
-// Open implements vfs.FS. It leaves no copy out, because the file may be being removed.
+// Open implements vfs.FS. An error excludes no replica, because the file may be in the process of being removed.
 func (m *FS) Open(name string, o ...vfs.OpenOption) (vfs.File, error) {
 	if !m.inside(name) {
 		return m.FS.Open(name, o...)
@@ -162,7 +163,7 @@ func (m *FS) ReuseForWrite(from, to string, c vfs.DiskWriteCategory) (vfs.File, 
 
 // Link implements vfs.FS.
 func (m *FS) Link(from, to string) error {
-	if m.inside(to) && !m.inside(from) { // a link would reach only the copy on the same disk
+	if m.inside(to) && !m.inside(from) { // a link would reach only the replica on the same disk
 		return vfs.Copy(m, from, to)
 	}
 	return m.change(to, func(i int) error { return m.FS.Link(m.in(i, from), m.in(i, to)) })
@@ -198,8 +199,8 @@ func (m *FS) Stat(name string) (vfs.FileInfo, error) {
 	return first(m, func(i int) (vfs.FileInfo, error) { return m.FS.Stat(m.in(i, name)) })
 }
 
-// GetDiskUsage implements vfs.FS with the fullest disk. The store calls it regularly, so this is also where a copy is
-// noticed that is gone although its open files still take writes.
+// GetDiskUsage implements vfs.FS with the fullest disk. The store calls it regularly, so it also notices a replica that
+// is gone although its open files still accept writes.
 func (m *FS) GetDiskUsage(name string) (least vfs.DiskUsage, err error) {
 	err = m.all(false, func(i int) error {
 		u, err := m.FS.GetDiskUsage(m.in(i, name))
@@ -255,7 +256,7 @@ func (f *file) all(parallel bool, change func(vfs.File) error) error {
 	})
 }
 
-// Write can be continued after an error only if all copies have taken the same number of bytes.
+// Write can be continued after an error only if all replicas have accepted the same number of bytes.
 func (f *file) Write(p []byte) (int, error) {
 	least, most := len(p), 0
 	err := f.all(false, func(c vfs.File) error {
@@ -283,7 +284,7 @@ func (f *file) SyncTo(n int64) (bool, error) {
 	return false, f.all(false, func(c vfs.File) error { _, err := c.SyncTo(n); return err })
 }
 
-// Preallocate is only advice, which not every file system takes.
+// Preallocate is only a hint, which not every file system supports.
 func (f *file) Preallocate(off, n int64) error {
 	return f.all(false, func(c vfs.File) error { _ = c.Preallocate(off, n); return nil })
 }
@@ -317,7 +318,7 @@ func (f *file) Stat() (vfs.FileInfo, error) {
 	})
 }
 
-// Close returns no error. What counts was synced before.
+// Close returns no error, because all data that matters was synced before.
 func (f *file) Close() error {
 	for _, c := range f.replicas {
 		if c != nil {

@@ -1,11 +1,12 @@
-// Package mirrorfs keeps the files of a store in three folders, on different disks of one machine.
+// Package mirrorfs keeps the files of a store in three directories (replicas), on different disks of one machine.
 //
 // # Guarantees
 //
-//   - A write or sync succeeds only if it has succeeded in all copies that are in use, and these are at least two.
-//   - A copy that fails is left out. The others record that before the next write succeeds, by a higher epoch. So of any two
-//     copies, one with the higher epoch has all that was synced, and [Open] takes no other.
-//   - Open makes all copies equal to one that it has verified. A crash during that loses nothing.
+//   - A write or sync succeeds only if it has succeeded in all replicas that are in use, and these are at least two.
+//   - A replica that fails is excluded. The other replicas record that by raising their epoch before the next write
+//     succeeds. So of any two replicas, one with the higher epoch has all that was synced, and [Open] uses no other as
+//     its source.
+//   - Open makes all replicas equal to a replica that it has verified. A crash meanwhile loses nothing.
 //
 // # Dependencies
 //
@@ -24,14 +25,14 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// Replicas is the number of folders of a whole mirror, and quorum the number that it needs.
+// Replicas is the number of directories of a complete mirror, and quorum is the number that a mirror needs.
 const (
 	Replicas = 3
 	quorum   = 2
 )
 
 var (
-	// ErrNoQuorum means that fewer than two copies are left.
+	// ErrNoQuorum means that fewer than two replicas are left.
 	ErrNoQuorum = errors.New("mirror: fewer than two copies of the store can be used")
 	// ErrInUse is what Config.Verify returns if another process has the store open.
 	ErrInUse = errors.New("mirror: the store is in use")
@@ -39,23 +40,23 @@ var (
 
 // Config configures a mirror.
 type Config struct {
-	Dirs []string // at most Copies; if none is a copy yet, the first has the store
-	// Verify returns nil if the store in a folder is whole.
+	Dirs []string // at most Replicas; if none is a replica yet, the first has the store
+	// Verify returns nil if the store in a directory is intact.
 	Verify func(dir string) error
 	FS     vfs.FS // nil is that of the operating system
 	Logger *slog.Logger
 }
 
-// EpochFile returns the name of the file that marks dir as a copy.
+// EpochFile returns the name of the file that marks dir as a replica.
 func EpochFile(dir string) string { return dir + ".epoch" }
 
-// Epoch returns the epoch of the copy in dir; 0 if there is none, or it cannot be read.
+// Epoch returns the epoch of the replica in dir; 0 if there is none, or it cannot be read.
 func Epoch(dir string) uint64 {
 	epoch, _ := (&FS{FS: vfs.Default}).readEpoch(dir)
 	return epoch
 }
 
-// Newest returns those of dirs that have all that was synced; none if too few copies are left to tell.
+// Newest returns the directories that have all that was synced; none if too few replicas are left to tell.
 func Newest(dirs []string) []string {
 	byEpoch, highest := make(map[uint64][]string), uint64(0)
 	for _, dir := range dirs {
@@ -68,7 +69,7 @@ func Newest(dirs []string) []string {
 	return byEpoch[highest]
 }
 
-// Open returns a file system in which cfg.Dirs[0] stands for all copies. It reads all of them.
+// Open returns a file system in which cfg.Dirs[0] stands for all replicas. It reads all of them.
 func Open(cfg Config) (*FS, error) {
 	m, err := align(cfg, quorum)
 	if err != nil {
@@ -77,8 +78,8 @@ func Open(cfg Config) (*FS, error) {
 	return m, m.leaveOut(nil)
 }
 
-// Dissolve leaves the newest copy as an ordinary store in cfg.Dirs[0], and removes the others. It accepts a single copy,
-// which may be outdated.
+// Dissolve leaves the newest replica as an ordinary store in cfg.Dirs[0], and removes the others. It accepts a single
+// replica, which may be outdated.
 func Dissolve(cfg Config) error {
 	m, err := align(cfg, 1)
 	if err == nil {
@@ -95,7 +96,7 @@ func Dissolve(cfg Config) error {
 	return err
 }
 
-// align makes all folders that can be written equal to the newest copy that is whole.
+// align makes all writable directories equal to the newest intact replica.
 func align(cfg Config, needed int) (*FS, error) {
 	if cfg.FS == nil {
 		cfg.FS = vfs.Default
@@ -116,7 +117,7 @@ func align(cfg Config, needed int) (*FS, error) {
 	}
 	if _, err := m.FS.Stat(EpochFile(m.dirs[0])); m.epoch > 1 && errors.Is(err, fs.ErrNotExist) {
 		if names, _ := m.FS.List(m.dirs[0]); len(names) > 0 {
-			return nil, fmt.Errorf("mirror: %s is a store of its own, and other folders have older copies; remove one or the other", m.dirs[0])
+			return nil, fmt.Errorf("mirror: %s is a store of its own, and other directories have older replicas; remove one or the other", m.dirs[0])
 		}
 	}
 	source, failure := -1, error(nil)
@@ -127,7 +128,7 @@ func align(cfg Config, needed int) (*FS, error) {
 		if failure = cfg.Verify(m.dirs[i]); failure == nil {
 			source = i
 		} else {
-			m.log.Error("a copy of the store cannot be used", "folder", m.dirs[i], "err", failure)
+			m.log.Error("a copy of the store cannot be used", "dir", m.dirs[i], "err", failure)
 		}
 	}
 	if source < 0 {
@@ -143,7 +144,7 @@ func align(cfg Config, needed int) (*FS, error) {
 	return m, nil
 }
 
-// An epoch is stored with its complement, so that a damaged one is not believed.
+// An epoch is stored with its complement, so that a damaged epoch is detected.
 func (m *FS) readEpoch(dir string) (epoch uint64, err error) {
 	f, err := m.FS.Open(EpochFile(dir))
 	if err != nil {
@@ -170,8 +171,8 @@ func (m *FS) writeEpoch(dir string) error {
 	return errors.Join(m.FS.Rename(name+".tmp", name), m.syncDir(m.PathDir(dir)))
 }
 
-// leaveOut stops using the copies that have an error, and raises the epoch of the others. It does so twice: after a crash a
-// copy may be alone with the next epoch, and the others must get past that.
+// leaveOut stops using the replicas that have an error, and raises the epoch of the others. It raises the epoch twice:
+// after a crash a replica may be the only one with the next epoch, and the others must get past that epoch.
 func (m *FS) leaveOut(failed *results) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -179,7 +180,7 @@ func (m *FS) leaveOut(failed *results) error {
 	for i := range m.dirs {
 		if failed != nil && failed[i] != nil && state[i] == nil {
 			state[i] = failed[i]
-			m.log.Error("a copy of the store has failed and is left out", "folder", m.dirs[i], "err", state[i])
+			m.log.Error("a copy of the store has failed and is left out", "dir", m.dirs[i], "err", state[i])
 		}
 	}
 	for rounds := 0; rounds < 2 && state.good() >= quorum; rounds++ {
@@ -197,7 +198,7 @@ func (m *FS) leaveOut(failed *results) error {
 	return state.check()
 }
 
-// Failures returns a message for each copy that is not in use.
+// Failures returns a message for each replica that is not in use.
 func (m *FS) Failures() (all []string) {
 	for i, err := range m.state.Load() {
 		if i >= len(m.dirs) {
@@ -209,7 +210,7 @@ func (m *FS) Failures() (all []string) {
 	return all
 }
 
-// replace makes dir a copy of source. The old copy stays whole until the new one is.
+// replace makes dir a copy of source. The old replica stays intact until the new replica is complete.
 func (m *FS) replace(dir, source string) error {
 	next, old := dir+".next", dir+".old"
 	names, err := m.FS.List(source)

@@ -60,7 +60,7 @@ func TestCrash(t *testing.T) {
 func TestDisksFail(t *testing.T) {
 	for _, order := range []string{"abc", "bca", "cab"} {
 		disk := vfs.NewCrashableMem()
-		var broken atomic.Int32 // that many of order
+		var broken atomic.Int32 // number of broken disks, taken from order
 		st, err := open(errorfs.Wrap(disk, errorfs.InjectorFunc(func(op errorfs.Op) error {
 			if op.Path != "" && strings.Contains(order[:broken.Load()], op.Path[:1]) {
 				return syscall.EIO

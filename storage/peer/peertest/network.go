@@ -23,8 +23,8 @@ type Network struct {
 	changed   chan struct{}
 }
 
-// Cut holds back all data on the connections that from makes to to, if cut reports true for them. The data arrives late,
-// when another call of Cut allows it. nil allows everything.
+// Cut holds back all data on the connections that the node from dials to the node to, if cut reports true for the pair.
+// The data arrives late, when another call of Cut allows it. nil allows everything.
 func (n *Network) Cut(cut func(from, to string) bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -111,7 +111,7 @@ func (l *listener) Accept() (net.Conn, error) {
 func (l *listener) Close() error   { l.cancel(); return nil }
 func (l *listener) Addr() net.Addr { return &net.UnixAddr{} }
 
-// conn delays data after it was read from the pipe. So, as with TCP, it may arrive after its sender has given up.
+// conn delays data after it was read from the pipe. So, as with TCP, the data may arrive after the writer has given up.
 type conn struct {
 	net.Conn
 	n        *Network
