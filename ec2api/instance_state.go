@@ -202,7 +202,7 @@ func (s *Server) encodeStatus(i *records.Instance, h records.Host, now time.Time
 	disks := &model.EbsStatusSummary{Status: ebs.Status}
 	for _, d := range ebs.Details {
 		disks.Details = append(disks.Details,
-			model.EbsStatusDetails{Name: d.Name, Status: d.Status, ImpairedSince: d.ImpairedSince})
+			model.EbsStatusDetails(d))
 	}
 	return statusView{core: i, InstanceStatus: model.InstanceStatus{
 		AvailabilityZone: new(i.Zone), AvailabilityZoneId: new(s.network.ZoneID(i.Zone)), InstanceId: new(i.ID),

@@ -122,7 +122,7 @@ func (s *Service) retentionContext(r Retention) map[string][]string {
 	}
 	c := map[string][]string{
 		"s3:object-lock-retain-until-date":        {r.Until.UTC().Format(time.RFC3339)},
-		"s3:object-lock-remaining-retention-days": {strconv.FormatInt(int64(r.Until.Sub(time.Now())/(24*time.Hour)), 10)},
+		"s3:object-lock-remaining-retention-days": {strconv.FormatInt(int64(time.Until(r.Until)/(24*time.Hour)), 10)},
 	}
 	switch r.Mode {
 	case LockGovernance:

@@ -223,7 +223,7 @@ func (t *Table) Load(ctx context.Context) (Snapshot, error) {
 		if renewed.Before(snap.AsOf) {
 			snap.AsOf = renewed
 		}
-		expired := time.Now().Sub(renewed) > t.cfg.Grace
+		expired := time.Since(renewed) > t.cfg.Grace
 		for l := range slices.Chunk(row[8:], len(lease{})) {
 			if l[0] == leaseWrite || !expired {
 				snap.remote[lease(l)] = true
