@@ -1,44 +1,56 @@
 package lint
 
 import (
+	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/aureole-cloud/aureole/integration/testutil"
 )
 
-func TestNamesAreTheFields(t *testing.T) {
-	found, err := Words(load(t))
-	if err != nil {
-		t.Fatal(err)
+func TestCodeUsesTheTermsOfTheGlossary(t *testing.T) { report(t, testutil.MustGet(Words(load(t)))(t)) }
+
+func TestDocumentsUseTheTermsOfTheGlossary(t *testing.T) {
+	root, documents := os.DirFS("../.."), 0
+	for _, pattern := range []string{"*.md", "*/*.md", "*/*/*.md"} {
+		for _, name := range testutil.MustGet(fs.Glob(root, pattern))(t) {
+			if dir := path.Dir(name); dir == "." || dir[0] != '.' {
+				report(t, DocumentWords(name, string(testutil.MustGet(fs.ReadFile(root, name))(t))))
+				documents++
+			}
+		}
 	}
-	report(t, found)
+	if documents < 50 {
+		t.Errorf("checked %d documents, want at least 50", documents)
+	}
 }
 
-// The check must be able to fail.
+// The checks must be able to fail.
 func TestWordsFindsBreaches(t *testing.T) {
 	dir := t.TempDir()
 	source := `package p
 
+// The folder has room.
 type vacateBuffer struct{ wish int }
 
 func f(log interface{ Warn(string, ...any) }, err error) {
-	log.Warn("text", "error", err)
-	log.Warn("text", "err", err)
+	log.Warn("cannot mend the blob", "error", err)
+	log.Warn("text", "err", err, "folder", 1)
+	lastAnswer := 1
 }
 `
-	if err := os.WriteFile(filepath.Join(dir, "p.go"), []byte(source), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	found, err := Words([]*Package{{Dir: dir, GoFiles: []string{"p.go"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var text strings.Builder
+	testutil.Must(t, os.WriteFile(filepath.Join(dir, "p_test.go"), []byte(source), 0o600))
+	found := testutil.MustGet(Words([]*Package{{Dir: dir, TestGoFiles: []string{"p_test.go"}}}))(t)
+	found = append(found, DocumentWords("a.md", "Start anew.\nThe field `folder` keeps its name.")...)
+	var got []string
 	for _, f := range found {
-		text.WriteString(f.String() + "\n")
+		got = append(got, f.What[strings.LastIndexByte(f.What, ' ')+1:])
 	}
-	if got := text.String(); len(found) != 3 || !strings.Contains(got, "say release") || !strings.Contains(got, "say desired") || !strings.Contains(got, `key "err"`) {
-		t.Errorf("found %s", got)
+	if want := []string{"folder", "vacate", "wish", `"err"`, "mend", "answer", "anew"}; !slices.Equal(got, want) {
+		t.Errorf("the checks found %q, want %q", got, want)
 	}
 }
