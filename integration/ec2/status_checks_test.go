@@ -8,7 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"syscall"
+	"sync"
 	"testing"
 	"time"
 
@@ -38,16 +38,21 @@ func (c *cloud) awaitChecks(t *testing.T, id, want string) types.InstanceStatus 
 	return status
 }
 
-// limitFileSize sets the soft limit of a process on the size of files. It acts as the user of the process, because root
-// would need CAP_SYS_RESOURCE, which containers lack.
-func limitFileSize(t *testing.T, pid int, size string) {
+// failWrites makes the writes of a process to its files fail with ENOSPC, as on a full disk, until stop is called.
+// QEMU pauses a guest with an ordinary volume only for this error, and passes other errors on to the guest.
+func failWrites(t *testing.T, pid int) (stop func()) {
 	t.Helper()
-	owner := testutil.MustGet(os.Stat(fmt.Sprint("/proc/", pid)))(t).Sys().(*syscall.Stat_t)
-	cmd := exec.Command("prlimit", fmt.Sprint("--pid=", pid), "--fsize="+size+":")
-	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: owner.Uid, Gid: owner.Gid}}
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v: %s", cmd, err, out)
-	}
+	const calls = "pwrite64,pwritev,pwritev2"
+	cmd := exec.Command("strace", "-f", "-qq", "-o", os.DevNull, "-p", fmt.Sprint(pid),
+		"-e", "trace="+calls, "-e", "inject="+calls+":error=ENOSPC")
+	cmd.Stderr = os.Stderr
+	testutil.Must(t, cmd.Start())
+	stop = sync.OnceFunc(func() {
+		_ = cmd.Process.Signal(os.Interrupt) // strace detaches
+		_ = cmd.Wait()                       // and reports the signal as its status
+	})
+	t.Cleanup(stop)
+	return stop
 }
 
 func TestStatusChecksFollowTheGuest(t *testing.T) {
@@ -65,12 +70,11 @@ func TestStatusChecksFollowTheGuest(t *testing.T) {
 	c.awaitChecks(t, id, "ok ok ok")
 	sh := c.ssh(t, *c.describe(t, id).PublicIpAddress, key, boot)
 
-	// A limit on the size of the emulator's files makes its writes fail, as a full disk does.
 	sh.do(t, "(while :; do date > /root/now; sync; sleep 1; done) </dev/null >/dev/null 2>&1 &")
 	emulator := testutil.MustGet(readPID("/run/libvirt/qemu/" + id + ".pid"))(t)
-	limitFileSize(t, emulator, "0")
+	stop := failWrites(t, emulator)
 	c.awaitChecks(t, id, "ok impaired impaired")
-	limitFileSize(t, emulator, "unlimited")
+	stop()
 	c.awaitChecks(t, id, "ok ok ok")
 
 	// The DHCP client would bring the card up again.
